@@ -54,9 +54,10 @@ from admission.quota.ledgers.balances import QuotaAccount
 from admission.quota.model.line_items import encode_items
 from admission.quota.model.usage import Usage, adjustments, decode, encode
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.claim_increase import increased_metrics, is_for_service
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
-from apis.garden.v1beta1.quotaclaim import (
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.metering.claim_increase import increased_metrics, is_for_service
+from apis.garden.v1beta1.metering.quotaclaim import (
     QUOTA_CLAIM,
     billed_cluster,
     binding_of,
@@ -64,7 +65,6 @@ from apis.garden.v1beta1.quotaclaim import (
     line_items_of,
     running_of,
 )
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO

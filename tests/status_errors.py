@@ -5,7 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from apis.garden.v1beta1.refusal_causes import ExceededLimit, Shortage, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, Shortage, shortages_of
 from apis.meta.errors import StatusError
 from apis.meta.types.quantity import text_of
 from apis.meta.values import Object

@@ -47,8 +47,7 @@ from admission.enforcement.metric_checks import (
     uncounted_devices,
 )
 from admission.enforcement.verdict import MAX_NAMED, Verdict
-from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, limited_metrics
-from apis.garden.v1beta1.common import (
+from apis.garden.v1beta1.common.fields import (
     CANNOT_EVICT,
     METER_ONLY_WARNS,
     NO_LIMITS,
@@ -57,8 +56,9 @@ from apis.garden.v1beta1.common import (
     action_of,
     some_names,
 )
-from apis.garden.v1beta1.meter import DENY, PODS
-from apis.garden.v1beta1.quota import selector_of
+from apis.garden.v1beta1.metering.meter import DENY, PODS
+from apis.garden.v1beta1.quotas.budget import WhenSpent, declared_when_spent, limited_metrics
+from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 

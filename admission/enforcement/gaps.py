@@ -13,7 +13,7 @@ from datetime import UTC, date, datetime, timedelta
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.common.fields import some_names
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339

@@ -32,7 +32,7 @@ from typing import Final, NamedTuple, Self
 
 from admission.enforcement.gaps import Gap
 from apis.garden.storage_keys import heartbeat_key, retired_heartbeat_key
-from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, TIMEOUT_SECONDS
+from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, TIMEOUT_SECONDS
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339

@@ -5,7 +5,7 @@ from collections.abc import Container, Iterator
 from admission.enforcement.meter_checks import METERED, named_clusters
 from admission.enforcement.metering import Metering, MeterState, quota_key
 from admission.enforcement.verdict import Verdict
-from apis.garden.v1beta1.member_namespaces import NamespaceReason
+from apis.garden.v1beta1.metering.member_namespaces import NamespaceReason
 from apis.meta.values import Object
 
 

@@ -6,17 +6,17 @@ from typing import Final
 
 from admission.enforcement.metering import NAME_LABEL, UNREADY_GRACE_PERIOD, Metering, MeterState, quota_key
 from admission.enforcement.verdict import MAX_NAMED, Verdict
-from apis.garden.v1beta1.common import (
+from apis.garden.v1beta1.common.fields import (
     METER_ONLY_WARNS,
     some_names,
 )
-from apis.garden.v1beta1.meter import DENY, FAILURE_POLICY_LABEL, IGNORE, OBSERVE
-from apis.garden.v1beta1.meter_status import (
+from apis.garden.v1beta1.metering.meter import DENY, FAILURE_POLICY_LABEL, IGNORE, OBSERVE
+from apis.garden.v1beta1.metering.meter_status import (
     EMERGENCY_ANNOTATION,
     EMERGENCY_SWITCH,
     NO_HEARTBEAT,
 )
-from apis.garden.v1beta1.quota import Scope, selector_of
+from apis.garden.v1beta1.quotas.quota import Scope, selector_of
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object

@@ -9,9 +9,15 @@ from typing import Final
 from admission.enforcement.heartbeats import Heartbeat
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.cluster_reports import ClusterReport, excluded_namespaces
-from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
-from apis.garden.v1beta1.meter_status import (
+from apis.garden.v1beta1.common.metric_names import (
+    ACCELERATORS,
+    COST,
+    canonical_metric,
+    is_fixed_name,
+)
+from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, excluded_namespaces
+from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter_status import (
     EMERGENCY_SWITCH,
     OBSERVING,
     is_partly_ready,
@@ -19,13 +25,7 @@ from apis.garden.v1beta1.meter_status import (
     is_skipped,
     ready_condition,
 )
-from apis.garden.v1beta1.metric_names import (
-    ACCELERATORS,
-    COST,
-    canonical_metric,
-    is_fixed_name,
-)
-from apis.garden.v1beta1.quota import QUOTA, Scope, is_meant_for_shoots
+from apis.garden.v1beta1.quotas.quota import QUOTA, Scope, is_meant_for_shoots
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, list_at, text_at

@@ -8,8 +8,8 @@ from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import Final
 
-from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
-from apis.garden.v1beta1.metric_names import COST, DEVICES_OF_CLASS, canonical_metric
+from apis.garden.v1beta1.common.metric_names import COST, DEVICES_OF_CLASS, canonical_metric
+from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 

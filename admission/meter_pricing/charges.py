@@ -9,8 +9,8 @@ from admission.meter_pricing.functions import nanos_of_amount, product
 from admission.policy.cel.datatypes import type_name
 from admission.policy.cel.evaluation import Frame
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.quotaclaim import COUNTED_BY_THE_SERVER
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.metering.quotaclaim import COUNTED_BY_THE_SERVER
 from apis.meta.types.quantity import NANOS, text_of
 from apis.meta.types.units import ZERO, Nanos
 

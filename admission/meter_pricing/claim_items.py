@@ -5,7 +5,7 @@ from functools import lru_cache
 
 from admission.meter_pricing.price_list import CostPart, UnitPrice
 from admission.quota.model.line_items import Items, LineItem, add_items
-from apis.garden.v1beta1.metric_names import format_of
+from apis.garden.v1beta1.common.metric_names import format_of
 from apis.garden.v1beta1.wire.quotaclaim import RawLineItem
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
 from apis.meta.types.units import ZERO, Nanos

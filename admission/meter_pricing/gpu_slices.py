@@ -14,7 +14,7 @@ from math import floor
 from typing import Final
 
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metric_names import (
+from apis.garden.v1beta1.common.metric_names import (
     ACCELERATORS,
     DEVICE_CLASS_RESOURCE,
     DEVICES_OF_CLASS,

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS, GpuWeights
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.quotaclaim import MAX_AMOUNT
+from apis.garden.v1beta1.metering.quotaclaim import MAX_AMOUNT
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object

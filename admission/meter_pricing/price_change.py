@@ -18,16 +18,16 @@ from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.price_list import MeterPrices
 from admission.meter_pricing.resource_claims import with_gpu_prices
 from admission.quota.model.usage import Usage, decode
-from apis.garden.v1beta1.claim_owners import resource_of
-from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
-from apis.garden.v1beta1.metric_names import (
+from apis.garden.v1beta1.common.metric_names import (
     COST,
     DEVICES_OF_CLASS,
     canonical_metric,
     is_extended_resource,
     is_fixed_name,
 )
-from apis.garden.v1beta1.quotaclaim import running_of
+from apis.garden.v1beta1.metering.claim_owners import resource_of
+from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.quotaclaim import running_of
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object

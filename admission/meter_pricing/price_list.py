@@ -16,8 +16,8 @@ from typing import NamedTuple
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.volume_claims import broader_metrics
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.meter_prices import nanos_in
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.metering.meter_prices import nanos_in
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, list_at

@@ -18,7 +18,7 @@ from admission.policy.cel.datatypes import CompilationError
 from admission.policy.cel.evaluation import Declarations, Evaluate, Frame
 from admission.policy.cel.syntax import Expr, parse
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.meta.field_errors import FieldError, invalid
 from apis.meta.values import Object, ReadOnlyObject
 

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, is_extended_resource
+from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS, is_extended_resource
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos, Sums
 from apis.meta.unstructured import dict_at, list_at, text_at

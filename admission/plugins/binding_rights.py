@@ -29,8 +29,8 @@ from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
 from admission.plugins.lookups import Accounts
 from admission.quota.model.views import BindingView, quota_keys
 from apis.garden.storage_keys import split_object_key
-from apis.garden.v1beta1.quota import QUOTA
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_of
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.unstructured import list_at

@@ -27,9 +27,9 @@ from admission.quota.model.division_sums import DivisionSum, Share, division_sum
 from admission.quota.model.grants import grant_of
 from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.amounts import shown_amount
-from apis.garden.v1beta1.common import quota_of, some_names
-from apis.garden.v1beta1.quota import (
+from apis.garden.v1beta1.common.amounts import shown_amount
+from apis.garden.v1beta1.common.fields import quota_of, some_names
+from apis.garden.v1beta1.quotas.quota import (
     DIVIDE,
     MAX_CHILDREN,
     QUOTA,
@@ -39,8 +39,8 @@ from apis.garden.v1beta1.quota import (
     parent_of,
     selector_of,
 )
-from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
-from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
+from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
 from apis.meta import field_errors
 from apis.meta.resource import Resource
 from apis.meta.types.selectors import LabelSelector

@@ -13,7 +13,7 @@ place needs no rule, because the meter compares it with its object like any othe
 
 from admission.attributes import Attributes, CreateAttributes
 from admission.plugins.lookups import Owners
-from apis.garden.v1beta1.claim_owners import (
+from apis.garden.v1beta1.metering.claim_owners import (
     METERED_PREFIX,
     is_metered,
     meter_of,
@@ -21,7 +21,7 @@ from apis.garden.v1beta1.claim_owners import (
     resource_of,
     shoot_of,
 )
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.meta.field_errors import FieldError, invalid, not_found, object_not_found
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at, own_namespace, text_at

@@ -25,10 +25,10 @@ from admission.claims import FOR_OBSERVATION
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
 from admission.plugins.lookups import Owners
 from admission.quota.model.usage import decode
-from apis.garden.v1beta1.claim_increase import increased_metrics
-from apis.garden.v1beta1.claim_owners import METERED_PREFIX, is_metered
-from apis.garden.v1beta1.meteredcluster import CHARGE, METERED_CLUSTER, is_retiring, shoot_of_cluster
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, charged_of, running_of
+from apis.garden.v1beta1.metering.claim_increase import increased_metrics
+from apis.garden.v1beta1.metering.claim_owners import METERED_PREFIX, is_metered
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE, METERED_CLUSTER, is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, charged_of, running_of
 from apis.group import GROUP
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote, invalid, not_found

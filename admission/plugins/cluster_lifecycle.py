@@ -3,7 +3,7 @@
 from admission.attributes import Attributes, CreateAttributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import MeteredClusters
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, entries_of
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, entries_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.unstructured import text_at

@@ -5,7 +5,7 @@ Claims that a meter creates don't get the annotation.
 
 from admission.attributes import UpdateAttributes, WriteAttributes
 from admission.plugins.lookups import SHOOTS
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.group import GROUP
 from apis.meta.unstructured import text_at
 

@@ -10,7 +10,7 @@ from typing import Final
 from admission.attributes import Attributes, DeleteAttributes, is_terminating
 from admission.cluster_lookups import NamespaceLookup
 from admission.plugins.lookups import SHOOTS
-from apis.garden.v1beta1.shoot import CONFIRMATION
+from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
 from apis.group import GROUP
 from apis.meta.field_errors import go_quote
 from apis.meta.go_format import is_false, is_true

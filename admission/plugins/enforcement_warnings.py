@@ -20,11 +20,11 @@ from admission.enforcement.metering import Metering
 from admission.enforcement.metric_checks import correction_of
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.plugins.lookups import MeteredClusters
-from apis.garden.v1beta1.budget import declared_when_spent, limited_metrics
-from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS, action_of
-from apis.garden.v1beta1.meter import METER, NODES, PODS, count_metric
-from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.quota import QUOTA, is_meant_for_shoots, parent_of, selector_of
+from apis.garden.v1beta1.common.fields import NO_LIMITS, QUOTA_ONLY_WARNS, action_of
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.metering.meter import METER, NODES, PODS, count_metric
+from apis.garden.v1beta1.quotas.budget import declared_when_spent, limited_metrics
+from apis.garden.v1beta1.quotas.quota import QUOTA, is_meant_for_shoots, parent_of, selector_of
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at
 from apis.meta.values import Object

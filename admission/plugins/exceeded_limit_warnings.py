@@ -25,11 +25,11 @@ from admission.quota.model.grants import granted_budget, granted_limits
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.amounts import shown_amount
-from apis.garden.v1beta1.budget import WhenSpent
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.quota import QUOTA, selector_of
-from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.garden.v1beta1.common.amounts import shown_amount
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.quotas.budget import WhenSpent
+from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
+from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
 from apis.meta.resource import Resource
 from apis.meta.types.units import ZERO, AnyAmount
 from apis.meta.unstructured import at

@@ -21,7 +21,7 @@ from admission.shoots.lifetimes import (
     on_update,
     with_deadlines,
 )
-from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION, binding_of
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION, binding_of
 from apis.group import GROUP
 from apis.meta.field_errors import FieldError
 from apis.meta.types.times import parse_rfc3339

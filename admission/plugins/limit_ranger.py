@@ -12,7 +12,7 @@ from admission.shoots.limit_ranges.limits import LimitViolation, ShootBounds, sa
 from admission.shoots.prices.demand import demand_of
 from admission.shoots.prices.price_lists import NOTHING_LISTED, ProfilePrices, of_record
 from admission.shoots.prices.pricing import TypesNotOffered
-from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.gardener.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.errors import MAX_CAUSES, StatusError
 from apis.meta.field_errors import describe_defaults
 from apis.meta.storage.record import Record

@@ -13,7 +13,7 @@ from admission.enforcement.metering import Metering
 from admission.quota.model.division_sums import Share
 from admission.quota.model.spending import Spending
 from admission.quota.model.views import BindingView, QuotaLifetime, QuotaView
-from apis.garden.v1beta1.claim_owners import Owner
+from apis.garden.v1beta1.metering.claim_owners import Owner
 from apis.meta.storage.record import Grants, Record
 from apis.meta.values import Object, valueclass
 

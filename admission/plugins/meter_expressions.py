@@ -13,8 +13,8 @@ from admission.attributes import Attributes
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
 from admission.meter_pricing.gpu_slices import GpuWeights, whole_metric
 from admission.plugins.lookups import MeteredClusters
-from apis.garden.v1beta1.meter import METER, PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.metering.meter import METER, PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.meta import errors
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at, list_at

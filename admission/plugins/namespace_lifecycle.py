@@ -7,7 +7,7 @@ created.
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.claims import FOR_OBSERVATION
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.meta import errors
 from apis.meta.errors import StatusError
 

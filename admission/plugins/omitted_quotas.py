@@ -15,8 +15,8 @@ from admission.attributes import Attributes
 from admission.plugins.lookups import Accounts
 from admission.quota.model.views import BindingView, QuotaView, binding_view_of, quota_keys
 from apis.garden.storage_keys import object_key, split_object_key
-from apis.garden.v1beta1.quota import Scope
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.quotas.quota import Scope
 from apis.meta.resource import Resource
 
 

@@ -4,9 +4,9 @@ from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
 from admission.meter_pricing.price_change import PriceChange
 from admission.plugins.lookups import AllClaims, MeteredClusters
-from apis.garden.v1beta1.amounts import money_text
-from apis.garden.v1beta1.bill import BILL
-from apis.garden.v1beta1.meter import METER
+from apis.garden.v1beta1.common.amounts import money_text
+from apis.garden.v1beta1.metering.meter import METER
+from apis.garden.v1beta1.reports.bill import BILL
 from apis.meta.resource import Resource
 from apis.meta.unstructured import list_at
 

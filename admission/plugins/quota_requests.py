@@ -10,8 +10,8 @@ enough.
 from admission.attributes import Attributes, CreateAttributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import NamespaceQuotas
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST, unlimited_errors
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST, unlimited_errors
 from apis.group import GROUP
 from apis.meta import field_errors
 from apis.meta.clock import Clock

@@ -25,8 +25,7 @@ from admission.shoots.kind import SHOOT_KIND
 from admission.shoots.prices.demand import is_reduction, provider_of, same_demand
 from admission.shoots.prices.price_lists import of_record
 from apis.garden.storage_keys import split_object_key
-from apis.garden.v1beta1.quotaclaim import charged_of
-from apis.garden.v1beta1.secretbindings import (
+from apis.garden.v1beta1.gardener.secretbindings import (
     BINDING_PLURALS,
     allows_missing,
     missing_reference,
@@ -34,6 +33,7 @@ from apis.garden.v1beta1.secretbindings import (
     quotas_of,
     secret_of,
 )
+from apis.garden.v1beta1.metering.quotaclaim import charged_of
 from apis.group import GROUP
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import invalid, object_not_found

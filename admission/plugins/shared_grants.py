@@ -10,8 +10,8 @@ from admission.attributes import Attributes, DeleteAttributes
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
 from admission.plugins.lookups import Accounts
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST, is_granted
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST, is_granted
 from apis.group import GROUP
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource

@@ -39,10 +39,10 @@ from admission.quota.write_rules.metric_bounds import REPORTED_BY_TENANT
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, Count, CountLimits
 from admission.shoots.kind import SHOOT_KIND
 from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.claim_owners import SHARED_CLUSTERS_SPACE, SHOOTS_SPACE
-from apis.garden.v1beta1.quota import QUOTA
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, line_items_of
-from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
+from apis.garden.v1beta1.metering.claim_owners import SHARED_CLUSTERS_SPACE, SHOOTS_SPACE
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, line_items_of
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY
 from apis.group import GROUP
 from apis.meta import errors
 from apis.meta.encoding import codec

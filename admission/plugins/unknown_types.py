@@ -12,10 +12,10 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.plugins.lookups import AllProfiles
 from admission.shoots.prices.price_lists import of_record
-from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
-from apis.garden.v1beta1.metric_names import COST, canonical_metric
-from apis.garden.v1beta1.quota import QUOTA, is_meant_for_shoots
-from apis.garden.v1beta1.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
+from apis.garden.v1beta1.gardener.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.quotas.quota import QUOTA, is_meant_for_shoots
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record

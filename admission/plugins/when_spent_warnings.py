@@ -8,11 +8,11 @@ from admission.attributes import Attributes
 from admission.enforcement.metering import Metering
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.plugins.lookups import MeteredClusters
-from apis.garden.v1beta1.budget import WhenSpent, budget_metrics, declared_when_spent
-from apis.garden.v1beta1.common import Action, action_of
-from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS
-from apis.garden.v1beta1.metric_names import CANONICAL, canonical_metric
-from apis.garden.v1beta1.quota import QUOTA, Scope, selector_of
+from apis.garden.v1beta1.common.fields import Action, action_of
+from apis.garden.v1beta1.common.metric_names import CANONICAL, canonical_metric
+from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.quotas.budget import WhenSpent, budget_metrics, declared_when_spent
+from apis.garden.v1beta1.quotas.quota import QUOTA, Scope, selector_of
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at
 from apis.meta.values import Object

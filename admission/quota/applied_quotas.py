@@ -21,9 +21,9 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA, MAX_PERCENT
-from apis.garden.v1beta1.budget import WhenSpent, has_stopped_evicting
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA, MAX_PERCENT
+from apis.garden.v1beta1.quotas.budget import WhenSpent, has_stopped_evicting
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import NANOS

@@ -16,8 +16,8 @@ from admission.quota.charged_kind import ChargedKinds
 from admission.quota.model.grants import grant_of
 from admission.quota.model.usage import Usage, decode, difference, encode, without_adjustments
 from apis.garden.storage_keys import parse_object_key
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.refusal_causes import shortages_of
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.refusal_causes import shortages_of
 from apis.group import GROUP
 from apis.meta import trace
 from apis.meta.errors import StatusError

@@ -53,8 +53,8 @@ from admission.quota.write_rules.protection import ends_protection
 from admission.quota.write_rules.quota_change import QuotaChange
 from admission.quota.write_rules.quota_move import QuotaMove
 from admission.quota.write_rules.request_change import RequestChange
-from apis.garden.v1beta1.correction import CORRECTION
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta import errors, trace
 from apis.meta.request_cost import TICKET
 from apis.meta.storage.transaction import Committed, Snapshot

@@ -47,8 +47,8 @@ from apis.garden.storage_keys import (
     parse_object_key,
     split_object_key,
 )
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Grant, Grants, InconsistentRecord, Record
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.units import Nanos

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 
-from apis.garden.v1beta1.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 

@@ -12,7 +12,7 @@ from admission.quota.model.view_cache import ViewCache
 from admission.shoots.budget_expiration import Annotations, annotations_of
 from admission.shoots.kind import SHOOT_KIND
 from apis.garden.storage_keys import split_object_key
-from apis.garden.v1beta1.shoot import SHOOT
+from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Snapshot

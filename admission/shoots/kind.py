@@ -35,10 +35,10 @@ from admission.shoots.prices.demand import (
 from admission.shoots.prices.metric_evaluators import Machine
 from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
-from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND, SHOOT
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND, SHOOT
 from apis.meta import errors
 from apis.meta.field_errors import MAX_ERRORS, go_quote, object_not_found
 from apis.meta.storage.record import Header, Record

@@ -17,7 +17,7 @@ from admission.shoots.kind import ShootCost
 from admission.shoots.limit_ranges.limits import ShootBounds
 from admission.shoots.prices.demand import demand_of, provider_of
 from admission.shoots.prices.metric_evaluators import add_machines
-from apis.garden.v1beta1.workers import MAX_MACHINES
+from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.meta.errors import StatusError
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object, valueclass

@@ -16,7 +16,7 @@ from admission.shoots.budget_expiration import (
     regular_expiration,
     with_expiration,
 )
-from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION, REGULAR_EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION, REGULAR_EXPIRATION
 from apis.meta.field_errors import FieldError, invalid
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object, valueclass

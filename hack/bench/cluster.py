@@ -17,7 +17,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 
-from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME, METERED_CLUSTER
+from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME, METERED_CLUSTER
 from apis.group import GARDEN_V1BETA1
 from hack.bench import clients, servers
 from hack.bench.servers import TOKEN, BenchError, Process, Server

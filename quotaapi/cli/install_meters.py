@@ -19,10 +19,10 @@ from functools import partial
 from typing import Final
 
 from admission.plugins.meter_expressions import unused_prices
-from apis.garden.v1beta1.meter import METER, group_and_resource
-from apis.garden.v1beta1.meter_prices import price_warnings
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, is_retiring
-from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
+from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
+from apis.garden.v1beta1.metering.meter import METER, group_and_resource
+from apis.garden.v1beta1.metering.meter_prices import price_warnings
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, is_retiring
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, dict_at

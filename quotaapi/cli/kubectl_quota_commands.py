@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from admission.shoots.lifetimes import end_of_life
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA
-from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.clock import Clock
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at

@@ -7,10 +7,10 @@ from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
-from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.correction import DATE_FORMS, days_of
-from apis.garden.v1beta1.groupings import BY_ITEM, BY_NAMESPACE, Groupings
-from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
+from apis.garden.v1beta1.common.amounts import parsed_nanos
+from apis.garden.v1beta1.reports.correction import DATE_FORMS, days_of
+from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, Groupings
+from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description

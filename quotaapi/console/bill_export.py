@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit, rounded_parts
-from apis.garden.v1beta1.groupings import BY_ITEM, BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from apis.meta.types.units import ZERO, NanoHours, Sums
 from quotaapi.console.bill_values import Bill, BillRow, Correction
 from quotaapi.console.line_items import LineItem

@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import cast
 
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.correction import days_of
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.reports.correction import days_of
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.wire.bill import (
     RawBill,
     RawBillRow,

@@ -3,8 +3,8 @@
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 
-from apis.garden.v1beta1.bill import BILL, DAY, MAX_PAGE_ROWS, SUBRESOURCE
-from apis.garden.v1beta1.groupings import BY_NAMESPACE
+from apis.garden.v1beta1.reports.bill import BILL, DAY, MAX_PAGE_ROWS, SUBRESOURCE
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from quotaapi.console.bill_values import Bill, parse_bill
 from quotaapi.console.periods import DayRange
 from quotaapi.console.reader import Asker, QuotaKey

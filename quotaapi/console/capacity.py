@@ -18,13 +18,13 @@ from math import ceil
 from typing import Final
 
 from admission.meter_pricing.gpu_slices import GpuWeights, whole_metric
-from apis.garden.v1beta1.amounts import PlainUnit, parsed_nanos
-from apis.garden.v1beta1.cluster_reports import reports_for
-from apis.garden.v1beta1.groupings import BY_CLUSTER
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.meter_status import is_ready
-from apis.garden.v1beta1.meteredcluster import is_retiring, shoot_of_cluster
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, measured
+from apis.garden.v1beta1.common.amounts import PlainUnit, parsed_nanos
+from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS, measured
+from apis.garden.v1beta1.metering.cluster_reports import reports_for
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.metering.meter_status import is_ready
+from apis.garden.v1beta1.metering.meteredcluster import is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.reports.groupings import BY_CLUSTER
 from apis.meta.types.units import Nanos, Sums
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object

@@ -14,10 +14,10 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
 
-from apis.garden.v1beta1.claim_owners import meter_name, resource_of
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
-from apis.garden.v1beta1.meteredcluster import member_of
-from apis.garden.v1beta1.quotaclaim import RUNNING
+from apis.garden.v1beta1.metering.claim_owners import meter_name, resource_of
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meteredcluster import member_of
+from apis.garden.v1beta1.metering.quotaclaim import RUNNING
 from apis.garden.v1beta1.wire.quotaclaim import RawObjectRef
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import format_rfc3339, parse_rfc3339

@@ -10,9 +10,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.correction import CORRECTION
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import list_at, text_at

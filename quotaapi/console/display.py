@@ -5,17 +5,17 @@ from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, time
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_title, readable
-from apis.garden.v1beta1.common import (
+from apis.garden.v1beta1.common.amounts import PlainUnit, metric_title, readable
+from apis.garden.v1beta1.common.fields import (
     METER_ONLY_WARNS,
     NO_LIMITS,
     QUOTA_ONLY_WARNS,
     enforced_condition,
     quota_of,
 )
-from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.quotarequest import terms_text
-from apis.garden.v1beta1.secretbindings import quotas_of
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.gardener.secretbindings import quotas_of
+from apis.garden.v1beta1.quotas.quotarequest import terms_text
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339

@@ -10,10 +10,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit, parsed_nanos
-from apis.garden.v1beta1.groupings import BY_QUOTA
-from apis.garden.v1beta1.metric_names import canonical_name
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
+from apis.garden.v1beta1.common.amounts import PlainUnit, in_one_unit, parsed_nanos
+from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import Format, Quantity, nanos_of

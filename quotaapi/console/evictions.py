@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.budget import WhenSpent, when_spent_of
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.groupings import BY_OBJECT
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.budget import WhenSpent, when_spent_of
+from apis.garden.v1beta1.reports.groupings import BY_OBJECT
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import parse_rfc3339

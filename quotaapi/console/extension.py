@@ -7,8 +7,8 @@ from datetime import UTC, date, datetime
 
 from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.lifetimes import end_of_life
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.shoot import CREATION_TIME
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at

@@ -11,7 +11,7 @@ from typing import Final
 
 import aiohttp
 
-from apis.garden.v1beta1.refusal_causes import objections_of, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import objections_of, shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.names import metric_word

@@ -13,8 +13,8 @@ from datetime import date, timedelta
 from decimal import Decimal
 from typing import Final
 
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.metric_names import COST
 from apis.meta.encoding import codec
 from apis.meta.types.times import month_around
 from quotaapi.console.bill_values import Bill, BillRow, Correction

@@ -6,7 +6,7 @@ from datetime import datetime
 from typing import Final, cast
 
 from admission.charged_kinds import CHARGED_KINDS
-from apis.garden.v1beta1.appliedquota import currency_of, with_currency
+from apis.garden.v1beta1.quotas.appliedquota import currency_of, with_currency
 from apis.garden.v1beta1.wire.quota import (
     RawAnyQuota,
     RawAppliedQuota,

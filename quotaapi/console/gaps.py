@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from datetime import date
 from typing import Final
 
-from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.wire.bill import RawGap
 
 _MAX_CHARACTERS: Final = 30_000

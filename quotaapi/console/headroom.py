@@ -12,10 +12,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from apis.garden.v1beta1.common import Action, action_of, quota_of
-from apis.garden.v1beta1.metric_names import canonical_name
-from apis.garden.v1beta1.quotarequest import is_granted
-from apis.garden.v1beta1.secretbindings import quotas_of
+from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
+from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.gardener.secretbindings import quotas_of
+from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object

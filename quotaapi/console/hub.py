@@ -2,7 +2,7 @@
 
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from apis.meta.unstructured import text_at
 from quotaapi.console.calls import GROUP_PATH, ConsoleError, if_readable
 from quotaapi.kube.api_client import KubeClient

@@ -8,20 +8,20 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final, Literal
 
-from apis.garden.v1beta1.amounts import PlainUnit, in_one_unit
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import (
+from apis.garden.v1beta1.common.amounts import PlainUnit, in_one_unit
+from apis.garden.v1beta1.common.fields import Action, action_of
+from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of_limit
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.budget import (
     DEFAULT_GRACE_PERIOD,
     WhenSpent,
     budget_metrics,
     period_of,
     when_spent_of,
 )
-from apis.garden.v1beta1.budget_use import BudgetUse, uses_at
-from apis.garden.v1beta1.common import Action, action_of
-from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of_limit
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quotas.budget_use import BudgetUse, uses_at
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import Quantity, nano_hours_of, nanos_of
 from apis.meta.types.times import parse_rfc3339

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Final
 
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import canonical_name
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.metric_names import canonical_name
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import ReadOnlyObject
 

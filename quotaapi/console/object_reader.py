@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from apis.garden.v1beta1.groupings import BY_OBJECT
 from apis.garden.v1beta1.register import BY_PLURAL, QUOTA_CLAIM, SHOOT
-from apis.garden.v1beta1.reports import MAX_LIMIT
+from apis.garden.v1beta1.reports.groupings import BY_OBJECT
+from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.selectors import escape_field_value
 from quotaapi.console.calls import if_allowed, if_readable

@@ -14,10 +14,10 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Protocol, TypeVar, cast
 
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_of
 from apis.garden.v1beta1.register import DIVISIBLE_QUOTA, QUOTA_USAGE
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, quotas_of
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.garden.v1beta1.wire.usagereport import RawUsageRow

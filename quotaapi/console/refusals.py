@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Final, cast
 
-from apis.garden.v1beta1.amounts import readable
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.groupings import BY_QUOTA
-from apis.garden.v1beta1.refusal import REFUSAL
-from apis.garden.v1beta1.refusal_causes import QUOTA_EXCEEDED
-from apis.garden.v1beta1.reports import MAX_LIMIT
+from apis.garden.v1beta1.common.amounts import readable
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
+from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
+from apis.garden.v1beta1.reports.refusal import REFUSAL
 from apis.garden.v1beta1.wire.refusal import RawExceeded, RawRefusal
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console.periods import DayRange

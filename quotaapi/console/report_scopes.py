@@ -13,7 +13,7 @@ them. Those reports can overlap, so clients never add them up.
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from apis.garden.v1beta1.quota import parent_of
+from apis.garden.v1beta1.quotas.quota import parent_of
 from quotaapi.console.calls import if_allowed, if_readable, path_of
 from quotaapi.console.names import namespace_and_name
 from quotaapi.console.reader import Asker, QuotaKey, divisible_quotas, own_quotas

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import TypedDict
 
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.reports import Unit
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.parameters import Unit
 from apis.garden.v1beta1.wire.common import RawAmounts
 from apis.garden.v1beta1.wire.reports import RawReport
 from apis.meta.types.quantity import nanos_of

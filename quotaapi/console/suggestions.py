@@ -21,11 +21,11 @@ from dataclasses import dataclass, field
 from typing import Final
 from zlib import crc32
 
-from apis.garden.v1beta1.amounts import is_size
-from apis.garden.v1beta1.common import Action, some_names
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, LABEL_PREFIX
-from apis.garden.v1beta1.metric_names import ACCELERATORS, counts_as
-from apis.garden.v1beta1.quota import QUOTA, selector_of
+from apis.garden.v1beta1.common.amounts import is_size
+from apis.garden.v1beta1.common.fields import Action, some_names
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, counts_as
+from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label

@@ -15,9 +15,9 @@ from datetime import UTC, datetime, time, timedelta
 from typing import Final
 
 from admission.quota.history.spending_history import KEPT_DAYS
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.groupings import BY_QUOTA
-from apis.garden.v1beta1.metric_names import ACCELERATORS, COST, canonical_name, counts_as
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, canonical_name, counts_as
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339

@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.groupings import BY_NAMESPACE
-from apis.garden.v1beta1.reports import MAX_LIMIT
-from apis.garden.v1beta1.usagereport import SUBRESOURCE, USAGE_REPORT
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
+from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
+from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE, USAGE_REPORT
 from quotaapi.console.calls import if_readable
 from quotaapi.console.reader import Asker, QuotaKey
 from quotaapi.console.report_scopes import (

@@ -3,7 +3,7 @@
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from apis.garden.v1beta1.meter import METER
+from apis.garden.v1beta1.metering.meter import METER
 from apis.group import GROUP, VERSION
 
 

@@ -5,8 +5,8 @@ from collections.abc import Container
 from itertools import chain
 from typing import Final
 
-from apis.garden.v1beta1.meter import meter_name
-from apis.garden.v1beta1.meter_status import NOT_WATCHING, SKIPPED, VERSION_NOT_SERVED, WRONG_NAME
+from apis.garden.v1beta1.metering.meter import meter_name
+from apis.garden.v1beta1.metering.meter_status import NOT_WATCHING, SKIPPED, VERSION_NOT_SERVED, WRONG_NAME
 from apis.meta.unstructured import text_at
 from quotaapi.kube.discovery import GroupResources, discover_group, versions_of
 from quotaapi.kube.errors import KubeError

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from admission.meter_pricing.limited_metrics import known_selector
-from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at

@@ -3,7 +3,7 @@
 from datetime import date
 
 from apis.garden.storage_keys import idle_spending_prefix, month_key, resource_prefix
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from storage.interface import Backend
 from storage.paging import read_pages

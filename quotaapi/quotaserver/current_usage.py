@@ -21,8 +21,8 @@ from apis.garden.storage_keys import (
     namespace_of_ledger,
     object_key,
 )
-from apis.garden.v1beta1.quota import QUOTA, changes_selection
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.garden.v1beta1.quotas.quota import QUOTA, changes_selection
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import NO_HEADER, Header
 from apis.meta.storage.transactor import Transactor
 from apis.meta.values import Object

@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence, Set
 
 from admission.enforcement.metering import MeterState
 from apis.garden.storage_keys import resource_prefix
-from apis.garden.v1beta1.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
-from apis.garden.v1beta1.cluster_reports import ClusterReport, reports_for
+from apis.garden.v1beta1.metering.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
+from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, reports_for
 from apis.garden.v1beta1.register import METERED_CLUSTER, QUOTA_CLAIM
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at

@@ -12,7 +12,7 @@ from admission.enforcement.gaps import Gap, decode_gaps, encode_gaps, with_gaps
 from admission.enforcement.heartbeats import Heartbeat, Progress, Sender
 from admission.interface import FencingToken
 from apis.garden.storage_keys import gaps_key, heartbeats_prefix
-from apis.garden.v1beta1.meteredcluster import HEARTBEAT_COLUMN, METERED_CLUSTER, entries_of
+from apis.garden.v1beta1.metering.meteredcluster import HEARTBEAT_COLUMN, METERED_CLUSTER, entries_of
 from apis.meta import metrics
 from apis.meta.clock import Clock
 from apis.meta.resource import Resource

@@ -24,10 +24,11 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.claim_owners import Owner
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER
-from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.quota import PARENT_INDEX, QUOTA, Scope, ready_condition
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.metering.claim_owners import Owner
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
+from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA, Scope, ready_condition
 from apis.garden.v1beta1.register import (
     BY_KIND,
     CLOUD_PROFILE,
@@ -35,7 +36,6 @@ from apis.garden.v1beta1.register import (
     QUOTA_CLAIM,
     SHOOT_LIMIT_RANGE,
 )
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor

@@ -20,8 +20,8 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.meter import METER, group_and_resource
-from apis.garden.v1beta1.quota import QUOTA, Scope, parent_of
+from apis.garden.v1beta1.metering.meter import METER, group_and_resource
+from apis.garden.v1beta1.quotas.quota import QUOTA, Scope, parent_of
 from apis.garden.v1beta1.register import CLOUD_PROFILE
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at

@@ -13,7 +13,7 @@ from apis.garden.storage_keys import (
     namespace_ledger_key,
     resource_prefix,
 )
-from apis.garden.v1beta1.quota import QUOTA, SELECTOR_INDEX
+from apis.garden.v1beta1.quotas.quota import QUOTA, SELECTOR_INDEX
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from apis.meta.storage.transactor import Transactor

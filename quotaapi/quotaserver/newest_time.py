@@ -6,7 +6,7 @@ from datetime import datetime
 from admission.enforcement.heartbeats import Heartbeat
 from admission.quota.model.spending import moment_of
 from apis.garden.storage_keys import HEARTBEATS, NAMESPACE_LEDGERS, resource_prefix
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta.types.times import parse_rfc3339
 from storage.interface import Reader
 

@@ -11,13 +11,13 @@ from admission.plugins.omitted_quotas import is_total, omissions
 from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.views import BindingView, binding_view, quota_view
 from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.budget import period_of
-from apis.garden.v1beta1.budget_use import uses_at
-from apis.garden.v1beta1.common import NO_LIMITS, Action, action_of, enforced_condition
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
-from apis.garden.v1beta1.quotaclaim import EVICTION_INDEX
+from apis.garden.v1beta1.common.fields import NO_LIMITS, Action, action_of, enforced_condition
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.metering.quotaclaim import EVICTION_INDEX
+from apis.garden.v1beta1.quotas.budget import period_of
+from apis.garden.v1beta1.quotas.budget_use import uses_at
+from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import metrics
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS, nanos_of

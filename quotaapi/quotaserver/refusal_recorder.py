@@ -32,11 +32,11 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.claim_owners import resource_of
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.meter import METER, WARN
-from apis.garden.v1beta1.quota import QUOTA
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.metering.claim_owners import resource_of
+from apis.garden.v1beta1.metering.meter import METER, WARN
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta import metrics
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Put, Transaction, TransactionConflict, Unavailable

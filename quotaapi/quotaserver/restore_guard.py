@@ -26,8 +26,8 @@ from admission.claims import ClaimKind
 from admission.quota.charged_kind import Cost
 from admission.quota.ledgers.balances import QuotaAccount
 from admission.quota.model.usage import decode
-from apis.garden.v1beta1.claim_owners import is_metered
-from apis.garden.v1beta1.quotaclaim import charged_of
+from apis.garden.v1beta1.metering.claim_owners import is_metered
+from apis.garden.v1beta1.metering.quotaclaim import charged_of
 from apis.meta import errors
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object

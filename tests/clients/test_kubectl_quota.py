@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.encoding.codec import decode_json, decode_yaml
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import requests
 
-from apis.garden.v1beta1.refusal_causes import shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import shortages_of
 from apis.meta.encoding.codec import decode_json, decode_yaml, encode
 from apis.meta.values import Object
 from quotaapi.__main__ import main

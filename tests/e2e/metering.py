@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from uuid import uuid4
 
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER
-from apis.garden.v1beta1.cluster_reports import reports_for
-from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.metering.cluster_reports import reports_for
+from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME, SHOOT_NAME
 from tests.builders import a_core, a_meter, a_metered_cluster, a_pod, a_quota

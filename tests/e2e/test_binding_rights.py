@@ -5,7 +5,7 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING, BINDING_PLURALS
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING, BINDING_PLURALS
 from apis.group import GROUP
 from tests.builders import a_binding, a_core, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster

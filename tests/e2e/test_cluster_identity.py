@@ -9,7 +9,7 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.claim_owners import metered_name
+from apis.garden.v1beta1.metering.claim_owners import metered_name
 from apis.meta.encoding.codec import encode
 from apis.meta.types.quantity import NANOS, nanos_of
 from quotaapi.cli.register.roles import cluster_roles

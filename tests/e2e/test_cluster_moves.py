@@ -15,7 +15,7 @@ from unittest.mock import patch
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import is_ready
+from apis.garden.v1beta1.metering.meter_status import is_ready
 from apis.group import GARDEN_V1BETA1
 from apis.meta.clock import utc_now
 from apis.meta.encoding.codec import decode_json, encode

@@ -7,7 +7,7 @@ from uuid import uuid4
 import pytest
 import yaml
 
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.group import GROUP
 from tests.builders import a_binding, a_core, a_profile, a_quota, a_shoot
 from tests.clients.kubectl import minor_version

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.group import GROUP
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object

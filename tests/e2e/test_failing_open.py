@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.unstructured import text_at
 from tests.builders import a_meter, a_pod
 from tests.documented import example

@@ -7,10 +7,10 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.common import enforced_condition
-from apis.garden.v1beta1.member_namespaces import namespaces_condition
-from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL
-from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
+from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from apis.meta.encoding.codec import decode_json
 from apis.meta.unstructured import text_at
 from tests.builders import a_core, a_meter, a_pod

@@ -5,7 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.meta.encoding.codec import encode
 from tests.builders import a_core, a_pod
 from tests.e2e.cluster import Object, RealCluster

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from tests.builders import a_core, a_pod
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.metering import Metering

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 import pytest
 
 from admission.quota.model.usage import decode
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.unstructured import at
 from tests.builders import a_core, a_pod
 from tests.e2e.cluster import Object, RealCluster

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from apis.garden.v1beta1.common import enforced_condition
-from apis.garden.v1beta1.heartbeat import TIMEOUT_SECONDS
+from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.metering.heartbeat import TIMEOUT_SECONDS
 from apis.meta.clock import utc_now
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import list_at, text_at

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME
 from tests.builders import a_core, a_meter, a_pod

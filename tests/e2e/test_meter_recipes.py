@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 import pytest
 import yaml
 
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.unstructured import at
 from tests.builders import a_core, a_pod
 from tests.documented import example

@@ -11,8 +11,8 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.meteredcluster import entries_of
+from apis.garden.v1beta1.metering.meter_status import ready_condition
+from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from apis.group import GROUP
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable

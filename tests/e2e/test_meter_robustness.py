@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.metering.meter_status import ready_condition
 from tests.builders import a_core, a_meter, a_pod, restored
 from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served

@@ -12,7 +12,7 @@ import aiohttp
 import pytest
 import pytest_asyncio
 
-from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.encoding.codec import encode
 from tests.builders import a_binding, a_core, a_meter, a_quota, a_shoot
 from tests.e2e.cluster import Object, RealCluster

@@ -9,8 +9,8 @@ from uuid import uuid4
 import pytest
 import yaml
 
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_of
 from apis.garden.v1beta1.register import RESOURCES
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
 from tests.builders import (
     a_binding,
     a_claim,

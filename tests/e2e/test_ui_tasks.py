@@ -14,7 +14,7 @@ from operator import itemgetter
 
 import pytest
 
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding.codec import encode_yaml
 from tests.builders import a_claim

@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 
 from admission.interface import FencingToken
-from apis.garden.v1beta1.shoot import SHOOT
+from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Committed, Delete, Put, Transaction
 from quotaapi.apiserver.registry.store import Store

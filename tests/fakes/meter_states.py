@@ -1,7 +1,7 @@
 """Builds the state of a Meter without a server."""
 
 from admission.enforcement.metering import MeterState
-from apis.garden.v1beta1.cluster_reports import meter_status, reports_for
+from apis.garden.v1beta1.metering.cluster_reports import meter_status, reports_for
 from apis.meta.values import Object
 from tests.builders import a_meter, a_metered_cluster, an_entry
 

@@ -7,7 +7,7 @@ one.
 import asyncio
 from datetime import UTC, datetime, timedelta
 
-from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
+from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.types.quantity import nanos_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource

@@ -27,10 +27,10 @@ from admission.shoots import budget_expiration
 from admission.shoots.prices import charges
 from apis.garden import storage_keys
 from apis.garden.storage_keys import object_key, resource_prefix
-from apis.garden.v1beta1.budget import WhenSpent
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.quotas.budget import WhenSpent
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.quota import Scope
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.storage.bases import base_key, missing_base, with_base
 from apis.meta.storage.record import HEADER_FIELDS, Record

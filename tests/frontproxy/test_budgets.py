@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.garden.v1beta1.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot

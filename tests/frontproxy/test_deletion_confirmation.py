@@ -3,7 +3,7 @@
 import pytest
 
 from admission.plugins.deletion_confirmation import CONFIRMS_DELETION
-from apis.garden.v1beta1.shoot import CONFIRMATION
+from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.facts import mentions
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.facts import mentions

@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.plugins.storage_limits import Space
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from tests.builders import API_VERSION, a_binding, a_profile, a_quota, a_request, a_shoot, an_object

@@ -6,7 +6,7 @@ from typing import Final
 
 import requests
 
-from apis.garden.v1beta1.common import is_protected
+from apis.garden.v1beta1.common.fields import is_protected
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot, an_object

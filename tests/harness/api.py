@@ -9,7 +9,7 @@ from typing import Any
 import aiohttp
 import requests
 
-from apis.garden.v1beta1.refusal_causes import Shortage, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import Shortage, shortages_of
 from apis.meta.encoding.codec import decode_json
 from tests.harness.server import GROUP_PATH
 from tests.waiting import until, wait_until

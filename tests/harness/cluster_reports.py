@@ -1,6 +1,6 @@
 """Writes the status of MeteredClusters in place of a meter."""
 
-from apis.garden.v1beta1.cluster_reports import meter_status, reports_for
+from apis.garden.v1beta1.metering.cluster_reports import meter_status, reports_for
 from tests.builders import a_metered_cluster
 from tests.harness.api import Api, Object
 from tests.waiting import until

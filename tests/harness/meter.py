@@ -10,7 +10,7 @@ from contextlib import closing
 from http.client import HTTPSConnection
 from pathlib import Path
 
-from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
+from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
 from tests.harness.ports import reserved_port
 from tests.harness.python_process import Process, python
 from tests.harness.server import READY_SECONDS, STOP_SECONDS

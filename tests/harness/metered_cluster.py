@@ -15,9 +15,9 @@ from contextlib import suppress
 from pathlib import Path
 from uuid import uuid4
 
-from apis.garden.v1beta1.cluster_reports import reports_for
-from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.metering.cluster_reports import reports_for
+from apis.garden.v1beta1.metering.meter_status import ready_condition
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from quotaapi.meter.api_resources import RELEASE_FINALIZER
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
 from tests.builders import a_core, a_meter, a_metered_cluster, a_pod, a_quota

@@ -9,7 +9,7 @@ from uuid import NAMESPACE_DNS, uuid4, uuid5
 
 import aiohttp
 
-from apis.garden.v1beta1.bill import MAX_PAGE_ROWS
+from apis.garden.v1beta1.reports.bill import MAX_PAGE_ROWS
 from tests.faults.filling import call
 from tests.frontproxy.cluster import Cluster
 from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.meter_pricing.price_list import MeterPrices
-from apis.garden.v1beta1.meter_prices import increase_errors
+from apis.garden.v1beta1.metering.meter_prices import increase_errors
 from apis.meta.values import Object
 
 KEYS = "abc"

@@ -16,8 +16,8 @@ from admission.quota.history.refusal_records import (
     Subject,
     Tally,
 )
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.storage.record import Record
 from apis.meta.types.units import Nanos
 

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.model.spending import DAY, day_of
-from apis.garden.v1beta1.bill import WORKLOADS_PER_DAY
+from apis.garden.v1beta1.reports.bill import WORKLOADS_PER_DAY
 from apis.meta.types.units import ZERO, NanoHours, Nanos
 from quotaapi.quotaserver.reports.bill.workloads import fitted
 from quotaapi.quotaserver.workloads.heavy_hitters import HeavyHitters

@@ -8,7 +8,7 @@ from uuid import uuid4
 import pytest
 
 from admission.quota.model.selection import MAX_QUOTAS
-from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
+from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
 from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console.web.models.attention import Rank, unenforced_items
 from quotaapi.console.web.models.object_columns import enforcement

@@ -7,7 +7,7 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.encoding.codec import encode_yaml
 from tests.builders import a_binding, a_quota, a_request, a_shoot, a_worker
 from tests.harness.api import Object, path_of

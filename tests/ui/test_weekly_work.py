@@ -7,7 +7,7 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker

@@ -42,7 +42,7 @@ from admission.quota.batching.queues import LedgerQueues, Waiter
 from admission.quota.batching.write_rate import WriteRate
 from admission.quota.dependencies import RequiredKeys
 from apis.garden.storage_keys import parse_object_key
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.meta import errors, metrics
 from apis.meta.storage.transaction import Committed, OutcomeUnknown, TooLarge, Unavailable
 from apis.meta.storage.transactor import Transactor

@@ -15,7 +15,7 @@ from typing import Any
 
 from admission.quota.model.books import Owners, decode_amounts, encode_amounts
 from admission.quota.model.spending import Spent, added
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.encoding import codec
 from apis.meta.storage.record import InconsistentRecord, Record
 from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis

@@ -13,9 +13,9 @@ from admission.quota.history.spending_history import account_of, books_of
 from admission.quota.model.books import Day, Owners
 from admission.quota.model.spending import added
 from apis.garden.storage_keys import DAYS, parse_month_key
-from apis.garden.v1beta1.amounts import PlainUnit, decimal_text
-from apis.garden.v1beta1.correction import days_of
-from apis.garden.v1beta1.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.common.amounts import PlainUnit, decimal_text
+from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.reports.correction import days_of
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.storage.record import Record

@@ -33,10 +33,10 @@ from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from admission.quota.model.views import QuotaView
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.refusal import MAX_WORKLOAD_ROWS
-from apis.garden.v1beta1.refusal_causes import ExhaustedBudget, Shortage
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, Shortage
+from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import nanos_of

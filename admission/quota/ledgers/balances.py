@@ -26,10 +26,10 @@ from admission.quota.model.usage import QuotaLimit, Usage, add
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import BindingView, QuotaBudget, QuotaLifetime, QuotaView
 from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, retired_spending_key
-from apis.garden.v1beta1.budget import WhenSpent
-from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.refusal_causes import Shortage, refusal_message
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.quotas.budget import WhenSpent
+from apis.garden.v1beta1.quotas.budget_use import BudgetUse
+from apis.garden.v1beta1.quotas.refusal_causes import Shortage, refusal_message
 from apis.meta.storage.record import Header, InconsistentRecord, Record
 from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
 from apis.meta.types.units import ZERO, Nanos

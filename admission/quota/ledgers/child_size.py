@@ -17,7 +17,7 @@ from admission.quota.ledgers.quota_ledgers import any_time, fill_status
 from admission.quota.ledgers.spending_ledgers import total_spending
 from admission.quota.model.views import quota_view
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.quota import QUOTA, parent_of
+from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
 from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.storage.bases import encode_base

@@ -22,8 +22,8 @@ from admission.quota.model.usage import shown
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import split_object_key
-from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.garden.v1beta1.quotas.budget_use import BudgetUse
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Grants, InconsistentRecord, Record, encode_body
 from apis.meta.storage.transaction import Put, Write
 from apis.meta.types.times import format_rfc3339

@@ -30,8 +30,8 @@ from admission.quota.model.spending import Spending, Spent, spending_of
 from admission.quota.model.usage import Usage, decode, encode
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import idle_spending_key, resource_prefix
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import NO_HEADER, Grants, Header, Record
 from apis.meta.storage.transaction import Delete, Put, Write
 

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from admission.quota.model.grants import granted_budget
 from admission.quota.model.spending import MAX_CLOCK_LAG, Spending, moment_of, spending_of
 from admission.quota.model.views import QuotaBudget, QuotaView
-from apis.garden.v1beta1.budget import WhenSpent
-from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.common import BELOW_THRESHOLD
+from apis.garden.v1beta1.common.fields import BELOW_THRESHOLD
+from apis.garden.v1beta1.quotas.budget import WhenSpent
+from apis.garden.v1beta1.quotas.budget_use import BudgetUse
 from apis.meta.storage.record import Header
 from apis.meta.types.times import format_rfc3339
 from apis.meta.types.units import ZERO, to_nano_hours, to_nano_millis

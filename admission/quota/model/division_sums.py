@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from admission.quota.model.grants import granted_budget, granted_limits
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import QuotaView
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.storage.record import Grants
 
 

@@ -12,9 +12,9 @@ from typing import Final
 
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import QuotaBudget, QuotaLifetime
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.metric_names import canonical_metric, format_of
-from apis.garden.v1beta1.quotarequest import is_granted
+from apis.garden.v1beta1.common.metric_names import canonical_metric, format_of
+from apis.garden.v1beta1.quotas.budget import budget_metrics
+from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.meta.storage.record import Grant, Grants
 from apis.meta.types.quantity import nano_hours_of, nanos_of, text_of
 from apis.meta.types.units import ZERO, NanoHours, Nanos

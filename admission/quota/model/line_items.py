@@ -20,7 +20,7 @@ from fractions import Fraction
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote
 
-from apis.garden.v1beta1.amounts import decimal_text
+from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.meta.storage.record import InconsistentRecord, StoredItems
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import (

@@ -12,10 +12,10 @@ from datetime import datetime
 from typing import Final
 
 from admission.quota.model.usage import QuotaLimit, Usage
-from apis.garden.v1beta1.amounts import money_text, shown_amount
-from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import money_text, shown_amount
+from apis.garden.v1beta1.common.fields import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.quotas.budget_use import BudgetUse
 from apis.meta.types.times import format_rfc3339
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, find_condition

@@ -6,7 +6,7 @@ from admission.attributes import Attributes
 from admission.quota.model.spending import SECOND, Spending, moment_of
 from admission.quota.model.usage import QuotaLimit, Usage
 from admission.quota.model.views import QuotaBudget
-from apis.garden.v1beta1.refusal_causes import (
+from apis.garden.v1beta1.quotas.refusal_causes import (
     NO_NEXT_STEPS,
     OBJECTION,
     ExceededLimit,

@@ -57,8 +57,8 @@ from functools import lru_cache
 from typing import Final
 
 from admission.quota.model.usage import Usage, decode, rate_of
-from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.common.metric_names import count_names, is_fixed_name
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.storage.record import Header
 from apis.meta.types.units import (
     ZERO,

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, Generic, TypeVar
 
-from apis.garden.v1beta1.metric_names import canonical_metric, format_of, format_of_limit
+from apis.garden.v1beta1.common.metric_names import canonical_metric, format_of, format_of_limit
 from apis.meta.storage.record import Charge, InconsistentRecord
 from apis.meta.types.quantity import Format, nanos_of, text_of
 from apis.meta.types.units import ZERO, Nanos

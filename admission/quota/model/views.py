@@ -5,12 +5,12 @@ from dataclasses import dataclass
 
 from admission.quota.model.usage import QuotaLimit, limits_of
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.budget import WhenSpent, declared_when_spent, when_spent_of
-from apis.garden.v1beta1.common import Action, action_of
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
-from apis.garden.v1beta1.refusal_causes import NextSteps
-from apis.garden.v1beta1.secretbindings import allows_missing, secret_of
+from apis.garden.v1beta1.common.fields import Action, action_of
+from apis.garden.v1beta1.gardener.secretbindings import allows_missing, secret_of
+from apis.garden.v1beta1.quotas.budget import WhenSpent, declared_when_spent, when_spent_of
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
+from apis.garden.v1beta1.quotas.refusal_causes import NextSteps
 from apis.meta.storage.record import Record
 from apis.meta.types.units import NanoHours, Nanos
 from apis.meta.values import Object, valueclass

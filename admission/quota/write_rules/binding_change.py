@@ -48,7 +48,7 @@ from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.metric_bounds import too_many_metrics
 from admission.quota.write_rules.protection import MAX_NAMED_USERS, describe_users, ends_protection
 from apis.garden.storage_keys import pending_lifetime_key, split_object_key
-from apis.garden.v1beta1.secretbindings import allows_missing, missing_reference, missing_warning
+from apis.garden.v1beta1.gardener.secretbindings import allows_missing, missing_reference, missing_warning
 from apis.meta import field_errors
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.storage.transaction import Snapshot

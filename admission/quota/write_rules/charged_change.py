@@ -23,8 +23,8 @@ from admission.quota.write_rules.charge_path import ChargePath
 from admission.quota.write_rules.claim_bound import too_many_claims
 from admission.quota.write_rules.metric_bounds import REPORTED_BY_TENANT, too_many_metrics
 from apis.garden.storage_keys import split_object_key
-from apis.garden.v1beta1.refusal_causes import Shortage
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.quotas.refusal_causes import Shortage
 from apis.meta import errors, field_errors
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import NO_HEADER

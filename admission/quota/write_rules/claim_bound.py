@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator
 
 from admission.quota.ledgers.balances import QuotaAccount
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT
-from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT
+from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO
 

@@ -15,8 +15,8 @@ from admission.quota.model.charge_targets import usage_key
 from admission.quota.model.grants import granted_budget
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key, retired_spending_key
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta.types.units import NanoHours, to_nano_hours
 from apis.meta.values import Object
 

@@ -44,10 +44,10 @@ from admission.quota.write_rules.corrected_budgets import (
     quota_key,
 )
 from apis.garden.storage_keys import corrected_key, namespace_ledger_key, object_key
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.common import some_names
-from apis.garden.v1beta1.correction import CORRECTION, MAX_QUOTAS, amounts_of, days_of, named_quotas
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.reports.correction import CORRECTION, MAX_QUOTAS, amounts_of, days_of, named_quotas
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.storage.record import NO_HEADER, Header, Record, encode_body

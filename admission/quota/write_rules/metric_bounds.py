@@ -19,8 +19,8 @@ from typing import Final
 
 from admission.quota.ledgers.balances import QuotaAccount
 from admission.quota.model.usage import Usage, metrics_in
-from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
-from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY
+from apis.garden.v1beta1.common.metric_names import count_names, is_fixed_name
+from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY
 
 MAX_PER_NAMESPACE: Final = 128
 MAX_PER_QUOTA: Final = 1024

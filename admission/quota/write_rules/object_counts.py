@@ -27,7 +27,7 @@ from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers.balances import Balances
 from admission.quota.write_rules.change import Change, ObjectChange
 from apis.garden.storage_keys import count_marker_key
-from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY, exceeded_message
+from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY, exceeded_message
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.storage.record import NO_HEADER

@@ -32,7 +32,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from admission.attributes import Attributes, is_terminating
-from apis.garden.v1beta1.common import is_protected
+from apis.garden.v1beta1.common.fields import is_protected
 
 MAX_NAMED_USERS: Final = 10
 

@@ -36,8 +36,8 @@ from admission.quota.write_rules.protection import (
 from admission.quota.write_rules.quota_move import QuotaMove
 from admission.quota.write_rules.readiness import NOT_JUDGED, PROGRESSING, set_conditions
 from apis.garden.storage_keys import SELECTORS, pending_lifetime_key
-from apis.garden.v1beta1.common import enforced_condition
-from apis.garden.v1beta1.quota import changes_selection, is_moved, ready_condition, selector_of
+from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.quotas.quota import changes_selection, is_moved, ready_condition, selector_of
 from apis.meta.encoding import codec
 from apis.meta.storage.bases import base_id, base_key
 from apis.meta.storage.record import NO_HEADER, encode_body

@@ -21,8 +21,8 @@ from admission.quota.model.views import QuotaView
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
 from apis.garden.storage_keys import object_key, retired_spending_key, split_object_key
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quotarequest import unlimited_errors
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.quotarequest import unlimited_errors
 from apis.meta import field_errors
 from apis.meta.encoding import codec
 from apis.meta.storage.record import InconsistentRecord

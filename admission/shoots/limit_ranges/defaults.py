@@ -21,8 +21,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from admission.shoots.limit_ranges.limit_ranges import LimitRange, by_name
-from apis.garden.v1beta1.shootlimitrange import whole_gibi, whole_machines
-from apis.garden.v1beta1.workers import OWN_VOLUMES, WITHOUT_MACHINES, providers_in
+from apis.garden.v1beta1.gardener.shootlimitrange import whole_gibi, whole_machines
+from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, WITHOUT_MACHINES, providers_in
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 

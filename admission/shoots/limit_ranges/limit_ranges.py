@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from admission.shoots.prices.price_lists import nanos
-from apis.garden.v1beta1.amounts import shown_amount
-from apis.garden.v1beta1.shootlimitrange import AMOUNTS, ORDER
+from apis.garden.v1beta1.common.amounts import shown_amount
+from apis.garden.v1beta1.gardener.shootlimitrange import AMOUNTS, ORDER
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 

@@ -15,7 +15,7 @@ from admission.shoots.limit_ranges.limit_ranges import LimitRange, LimitRangeIte
 from admission.shoots.prices.charges import ResourceUsage, ShootUsage, requests_and_limits
 from admission.shoots.prices.demand import Demand, WorkerPool, demand_of
 from admission.shoots.prices.pricing import TypesNotOffered
-from apis.garden.v1beta1.amounts import shown_amount
+from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object, valueclass

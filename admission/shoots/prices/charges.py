@@ -17,7 +17,7 @@ from admission.shoots.prices.metric_evaluators import (
 )
 from admission.shoots.prices.price_lists import ProfilePrices, of_record
 from admission.shoots.prices.pricing import Pricing
-from apis.garden.v1beta1.metric_names import format_of
+from apis.garden.v1beta1.common.metric_names import format_of
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import text_of
 from apis.meta.types.units import Nanos

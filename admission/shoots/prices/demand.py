@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from admission.shoots.prices.price_lists import nanos
-from apis.garden.v1beta1.workers import OWN_VOLUMES, PROVIDERS
+from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, PROVIDERS
 from apis.meta.field_errors import MAX_ERRORS, FieldError, not_supported
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object, valueclass

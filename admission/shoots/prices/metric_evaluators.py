@@ -1,4 +1,4 @@
-"""Computes a shoot's usage, with one evaluator for each Shoot metric in `apis.garden.v1beta1.metric_names`.
+"""Computes a shoot's usage, with one evaluator for each Shoot metric in `apis.garden.v1beta1.common.metric_names`.
 
 Amounts are integers in nanos (value * 10**9), so nothing is ever rounded.
 """
@@ -6,7 +6,7 @@ Amounts are integers in nanos (value * 10**9), so nothing is ever rounded.
 from collections.abc import Callable
 
 from admission.shoots.prices.demand import Demand
-from apis.garden.v1beta1.metric_names import COST, METRICS
+from apis.garden.v1beta1.common.metric_names import COST, METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import valueclass

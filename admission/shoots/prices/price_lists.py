@@ -18,8 +18,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from admission.parsed_records import ParsedRecords
-from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
-from apis.garden.v1beta1.workers import PROVIDERS
+from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
+from apis.garden.v1beta1.gardener.workers import PROVIDERS
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import canonical_quantity, coerce, nanos_of, text_of
 from apis.meta.types.units import ZERO, Nanos

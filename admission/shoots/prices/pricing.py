@@ -13,7 +13,7 @@ from admission.shoots.prices.price_lists import (
     VolumePrice,
     of_stored,
 )
-from apis.garden.v1beta1.workers import OWN_VOLUMES, WITHOUT_MACHINES
+from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, WITHOUT_MACHINES
 from apis.meta.field_errors import MAX_ERRORS, FieldError, invalid, not_supported, required
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, Nanos

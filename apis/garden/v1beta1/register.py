@@ -2,28 +2,30 @@
 
 from dataclasses import replace
 
-from apis.garden.v1beta1 import bill, heartbeat, quotadecision, usagereport
-from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA as APPLIED_QUOTA
-from apis.garden.v1beta1.appliedquota import with_currency
-from apis.garden.v1beta1.bill import BILL as BILL
-from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE as CLOUD_PROFILE
-from apis.garden.v1beta1.correction import CORRECTION as CORRECTION
-from apis.garden.v1beta1.divisiblequota import DIVISIBLE_QUOTA as DIVISIBLE_QUOTA
-from apis.garden.v1beta1.meter import METER as METER
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER as METERED_CLUSTER
-from apis.garden.v1beta1.quota import QUOTA as QUOTA
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM as QUOTA_CLAIM
-from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST as QUOTA_REQUEST
-from apis.garden.v1beta1.quotareview import QUOTA_REVIEW as QUOTA_REVIEW
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE as QUOTA_USAGE
-from apis.garden.v1beta1.refusal import REFUSAL as REFUSAL
-from apis.garden.v1beta1.reports import NAMESPACE_PARAMETER, page_parameters
-from apis.garden.v1beta1.secretbindings import CROSS_SECRET_BINDING as CROSS_SECRET_BINDING
-from apis.garden.v1beta1.secretbindings import PRIVATE_SECRET_BINDING as PRIVATE_SECRET_BINDING
-from apis.garden.v1beta1.secretbindings import SECRET_BINDING as SECRET_BINDING
-from apis.garden.v1beta1.shoot import SHOOT as SHOOT
-from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE as SHOOT_LIMIT_RANGE
-from apis.garden.v1beta1.usagereport import USAGE_REPORT as USAGE_REPORT
+from apis.garden.v1beta1.gardener.cloudprofile import CLOUD_PROFILE as CLOUD_PROFILE
+from apis.garden.v1beta1.gardener.secretbindings import CROSS_SECRET_BINDING as CROSS_SECRET_BINDING
+from apis.garden.v1beta1.gardener.secretbindings import PRIVATE_SECRET_BINDING as PRIVATE_SECRET_BINDING
+from apis.garden.v1beta1.gardener.secretbindings import SECRET_BINDING as SECRET_BINDING
+from apis.garden.v1beta1.gardener.shoot import SHOOT as SHOOT
+from apis.garden.v1beta1.gardener.shootlimitrange import SHOOT_LIMIT_RANGE as SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.metering import heartbeat
+from apis.garden.v1beta1.metering.meter import METER as METER
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER as METERED_CLUSTER
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM as QUOTA_CLAIM
+from apis.garden.v1beta1.quotas import quotadecision
+from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA as APPLIED_QUOTA
+from apis.garden.v1beta1.quotas.appliedquota import with_currency
+from apis.garden.v1beta1.quotas.divisiblequota import DIVISIBLE_QUOTA as DIVISIBLE_QUOTA
+from apis.garden.v1beta1.quotas.quota import QUOTA as QUOTA
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST as QUOTA_REQUEST
+from apis.garden.v1beta1.quotas.quotareview import QUOTA_REVIEW as QUOTA_REVIEW
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE as QUOTA_USAGE
+from apis.garden.v1beta1.reports import bill, usagereport
+from apis.garden.v1beta1.reports.bill import BILL as BILL
+from apis.garden.v1beta1.reports.correction import CORRECTION as CORRECTION
+from apis.garden.v1beta1.reports.parameters import NAMESPACE_PARAMETER, page_parameters
+from apis.garden.v1beta1.reports.refusal import REFUSAL as REFUSAL
+from apis.garden.v1beta1.reports.usagereport import USAGE_REPORT as USAGE_REPORT
 from apis.meta.api_group import ApiGroup, Subresource
 from apis.meta.resource import Column, Resource
 

@@ -8,7 +8,7 @@ from zlib import crc32
 from admission.meter_pricing.gpu_slices import GPU
 from admission.meter_pricing.price_list import CostPart, MeterPrices
 from admission.quota.model.usage import Usage, decode, encode
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.cli.demo import story_requests

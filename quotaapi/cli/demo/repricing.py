@@ -8,8 +8,8 @@ from typing import Final, NoReturn
 from admission.meter_pricing.claim_items import line_items_status
 from admission.meter_pricing.price_list import MeterPrices
 from admission.quota.model.usage import decode, encode
-from apis.garden.v1beta1.meteredcluster import entries_of
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.console.calls import path_of

@@ -16,8 +16,8 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.meter_status import is_ready
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.metering.meter_status import is_ready
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.repricing import follow_prices

@@ -16,7 +16,7 @@ from typing import Final
 
 from admission.meter_pricing.gpu_slices import GPU
 from admission.meter_pricing.price_list import MeterPrices
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object

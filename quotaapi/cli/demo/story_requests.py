@@ -7,7 +7,7 @@ from typing import Final
 
 from admission.meter_pricing.claim_items import line_items_status
 from admission.meter_pricing.price_list import CostPart
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339

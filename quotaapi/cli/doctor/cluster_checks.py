@@ -4,9 +4,9 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from apis.garden.v1beta1.common import some_names
-from apis.garden.v1beta1.meter_status import is_emergency, is_silent
-from apis.garden.v1beta1.meteredcluster import entries_of, is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.metering.meter_status import is_emergency, is_silent
+from apis.garden.v1beta1.metering.meteredcluster import entries_of, is_retiring, shoot_of_cluster
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_WEBHOOK, Finding, error, skipped, warning

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from apis.garden.v1beta1.cluster_reports import uncontrolled_devices
-from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
 from quotaapi.cli.doctor.findings import Finding, skipped, warning
 from quotaapi.cli.doctor.serving_checks import is_meter_down
 from quotaapi.cli.doctor.state import ClusterState

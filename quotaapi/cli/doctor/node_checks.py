@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.common.fields import some_names
 from apis.meta.unstructured import at, dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import Finding, error, skipped, warning

@@ -4,14 +4,14 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from apis.garden.v1beta1.meter import OBSERVE
-from apis.garden.v1beta1.meter_status import (
+from apis.garden.v1beta1.metering.meter import OBSERVE
+from apis.garden.v1beta1.metering.meter_status import (
     EMERGENCY_ANNOTATION,
     NO_HEARTBEAT,
     is_emergency,
     ready_condition,
 )
-from apis.garden.v1beta1.meteredcluster import entries_of
+from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from apis.meta.unstructured import at, find_condition, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import (

@@ -8,7 +8,7 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Final
 
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.group import GARDEN_V1BETA1, GROUP, VERSION
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import at, dict_at, list_at, text_at

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
+from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
 from apis.meta.encoding.codec import encode_yaml
 from apis.meta.types import names
 from apis.meta.values import Object

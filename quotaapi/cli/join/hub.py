@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from apis.garden.v1beta1.meteredcluster import is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.metering.meteredcluster import is_retiring, shoot_of_cluster
 from apis.garden.v1beta1.register import SHOOT
 from apis.group import GROUP, VERSION
 from apis.meta.unstructured import list_at, text_at

@@ -7,9 +7,9 @@ from ipaddress import ip_address
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.meter_status import MAX_EXCLUDED
-from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
-from apis.garden.v1beta1.quotaclaim_fields import CLUSTER_LENGTH
+from apis.garden.v1beta1.metering.meter_status import MAX_EXCLUDED
+from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
+from apis.garden.v1beta1.metering.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.types import names
 from quotaapi.cli.parser import (
     CommandParser,

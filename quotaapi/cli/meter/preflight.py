@@ -8,7 +8,7 @@ from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Final
 
-from apis.garden.v1beta1.meteredcluster import shoot_of_cluster
+from apis.garden.v1beta1.metering.meteredcluster import shoot_of_cluster
 from apis.group import GROUP, VERSION
 from quotaapi.cli.connection_flags import kubeconfig_of
 from quotaapi.kube.api_client import KubeClient

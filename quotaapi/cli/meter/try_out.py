@@ -12,9 +12,9 @@ from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import with_default_requests
 from admission.meter_pricing.program import Program
 from admission.plugins.meter_expressions import counted_twice, unused_prices
-from apis.garden.v1beta1.amounts import shown_amount
-from apis.garden.v1beta1.meter import METER, PODS, group_and_resource
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import shown_amount
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.metering.meter import METER, PODS, group_and_resource
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object

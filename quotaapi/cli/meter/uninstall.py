@@ -5,7 +5,7 @@ import asyncio
 from contextlib import AsyncExitStack
 from typing import Final
 
-from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
+from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
 from quotaapi.cli.meter import preflight
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable, Refused

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
-from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object

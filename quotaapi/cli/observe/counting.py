@@ -15,12 +15,12 @@ from typing import Final
 
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
-from apis.garden.v1beta1.meter import METER, OBSERVE, PODS, VOLUME_CLAIMS
-from apis.garden.v1beta1.meter_prices import MAX_PRICES
-from apis.garden.v1beta1.meter_status import NOT_CHARGED, ready_condition
-from apis.garden.v1beta1.meteredcluster import DEFAULT_NAME, METERED_CLUSTER
-from apis.garden.v1beta1.metric_names import counts_as
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.common.metric_names import counts_as
+from apis.garden.v1beta1.metering.meter import METER, OBSERVE, PODS, VOLUME_CLAIMS
+from apis.garden.v1beta1.metering.meter_prices import MAX_PRICES
+from apis.garden.v1beta1.metering.meter_status import NOT_CHARGED, ready_condition
+from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME, METERED_CLUSTER
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta.unstructured import list_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.observe.preflight import NOUNS

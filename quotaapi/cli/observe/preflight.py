@@ -6,7 +6,7 @@ import asyncio
 from contextlib import aclosing
 from typing import Final
 
-from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS, group_and_resource
+from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS, group_and_resource
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.discovery import discover_group, versions_of
 from quotaapi.kube.errors import Forbidden, KubeError, NotFound, Unauthorized

@@ -9,8 +9,8 @@ After a change, run `python -m hack.generate_chart` to update the Helm chart.
 from collections.abc import Mapping, Sequence
 
 from admission.policy.registration.configuration_source import PLURALS
-from apis.garden.v1beta1.meteredcluster import CHARGE
-from apis.garden.v1beta1.quota import DIVIDE
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE
+from apis.garden.v1beta1.quotas.quota import DIVIDE
 from apis.garden.v1beta1.register import (
     API_GROUP,
     APPLIED_QUOTA,
@@ -22,7 +22,7 @@ from apis.garden.v1beta1.register import (
     RESOURCES,
     SHOOT,
 )
-from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
 from apis.meta.values import Object

@@ -13,7 +13,7 @@ from typing import Final
 from admission.enforcement.heartbeats import Heartbeat, Sender
 from admission.quota.model.spending import moment_of
 from apis.garden.storage_keys import refusal_index_key
-from apis.garden.v1beta1.meter_status import owes_heartbeats
+from apis.garden.v1beta1.metering.meter_status import owes_heartbeats
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object

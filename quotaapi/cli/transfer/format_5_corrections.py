@@ -15,7 +15,7 @@ from admission.quota.history.bookings import AccountEntry, Booking, CorrectedMon
 from admission.quota.model.books import Owners
 from admission.quota.model.selection import Selection
 from apis.garden.storage_keys import corrected_key
-from apis.garden.v1beta1.correction import amounts_of
+from apis.garden.v1beta1.reports.correction import amounts_of
 from apis.meta.storage.record import Header, Record
 from apis.meta.values import Object
 from storage.etcd import wire

@@ -12,7 +12,7 @@ from apis.garden.storage_keys import (
     quota_references_key,
     split_object_key,
 )
-from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
+from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
 from apis.meta.types.quantity import nanos_of, text_of
 from apis.meta.types.units import AnyAmount, Nanos, Sums
 from quotaapi.cli.verify.state import Affected, QuotaInNamespace, VerifiedState

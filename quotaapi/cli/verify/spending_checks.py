@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 from datetime import date
 
 from apis.garden.storage_keys import RETIRED_SPENDING, object_key
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.common.fields import quota_of
 from apis.meta.storage.record import Record
 from apis.meta.types.units import ZERO, NanoMillis, Sums
 from quotaapi.cli.verify.checks import Findings

@@ -27,7 +27,7 @@ from apis.garden.storage_keys import (
     parse_object_key,
     split_object_key,
 )
-from apis.garden.v1beta1.secretbindings import allows_missing
+from apis.garden.v1beta1.gardener.secretbindings import allows_missing
 from apis.meta.storage.record import Record
 from apis.meta.types.units import Nanos, Sums
 from quotaapi.cli.verify.stored_items import item_sums

@@ -9,7 +9,7 @@ from fractions import Fraction
 from typing import Final
 
 from admission.quota.model.line_items import KEY_LENGTH, MAX_PER_DAY
-from apis.garden.v1beta1.meter_prices import MAX_PRICES
+from apis.garden.v1beta1.metering.meter_prices import MAX_PRICES
 from apis.meta.storage.record import StoredItems
 from apis.meta.types.units import ZERO, AnyAmount, NanoHours, NanoMillis, Nanos, Sums
 

@@ -7,13 +7,13 @@ from typing import Any
 
 from admission.quota.charged_kind import ChargedKind
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.common import NEAR_LIMIT
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_name, format_of
-from apis.garden.v1beta1.quota import DEFAULT_WARN_AT_PERCENT, Scope
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
-from apis.garden.v1beta1.quotarequest_conditions import GRANTED
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.shoot import SHOOT
+from apis.garden.v1beta1.common.fields import NEAR_LIMIT
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, canonical_name, format_of
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.shoot import SHOOT
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED
 from apis.meta.storage.record import Charge, Record
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
 from apis.meta.types.units import NanoHours, Nanos, Sums

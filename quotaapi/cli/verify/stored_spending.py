@@ -10,7 +10,7 @@ from datetime import date
 from typing import Final
 
 from admission.quota.model.spending import MAX_IDLE_NAMES
-from apis.garden.v1beta1.metric_names import count_names, is_fixed_name
+from apis.garden.v1beta1.common.metric_names import count_names, is_fixed_name
 from apis.meta.storage.record import Record
 from apis.meta.types.units import AnyAmount, NanoMillis, Nanos, Sums
 from quotaapi.cli.verify.stored_objects import rate_of, sums_of

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from typing import cast
 
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.groupings import (
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.budget import budget_metrics
+from apis.garden.v1beta1.reports.groupings import (
     Groupings,
 )
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from rich.console import Console
 
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.quotadecision import granted_terms
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.quotadecision import granted_terms
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 from quotaapi.console import reader

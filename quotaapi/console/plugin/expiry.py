@@ -10,10 +10,10 @@ from datetime import datetime
 from typing import Final, cast
 
 from admission.shoots.lifetimes import end_of_life, expiration_of
-from apis.garden.v1beta1.groupings import BY_OBJECT
-from apis.garden.v1beta1.quotarequest import is_granted
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.reports.groupings import BY_OBJECT
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339

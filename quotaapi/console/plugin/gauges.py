@@ -6,9 +6,9 @@ from typing import Final
 
 from rich.text import Text
 
-from apis.garden.v1beta1.amounts import money_text
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import money_text
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at

@@ -4,10 +4,10 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Final, cast
 
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import quota_of, some_names
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.fields import quota_of, some_names
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace

@@ -3,10 +3,10 @@
 from datetime import datetime
 from typing import cast
 
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import DEFAULT_GRACE_PERIOD, WhenSpent, when_spent_of
-from apis.garden.v1beta1.common import enforced_condition, quota_of, some_names
-from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.common.fields import enforced_condition, quota_of, some_names
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, WhenSpent, when_spent_of
+from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import own_namespace

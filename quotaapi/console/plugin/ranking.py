@@ -12,8 +12,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit, amount_phrase, metric_noun, rounded_parts
-from apis.garden.v1beta1.metric_names import (
+from apis.garden.v1beta1.common.amounts import PlainUnit, amount_phrase, metric_noun, rounded_parts
+from apis.garden.v1beta1.common.metric_names import (
     CLAIM_COUNT,
     COST,
     OTHER_ACCELERATORS,

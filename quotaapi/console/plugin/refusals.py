@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from datetime import date, datetime, timedelta
 from typing import Final
 
-from apis.garden.v1beta1.common import Action, some_names
-from apis.garden.v1beta1.refusal import KEPT_DAYS
+from apis.garden.v1beta1.common.fields import Action, some_names
+from apis.garden.v1beta1.reports.refusal import KEPT_DAYS
 from apis.meta.table import age
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import metric_word

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quota import Scope
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.quota import Scope
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace

@@ -5,9 +5,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, rounded_parts
-from apis.garden.v1beta1.groupings import BY_ITEM, BY_QUOTA
-from apis.garden.v1beta1.metric_names import COST, OTHER_ACCELERATORS, counts_as
+from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, rounded_parts
+from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, counts_as
+from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_QUOTA
 from quotaapi.console import focus
 from quotaapi.console.bill_values import Bill, BillRow
 from quotaapi.console.bills import BillQuery, later_pages, read_bill, read_quota_bills

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from quotaapi.console import reader
 from quotaapi.console.display import terms_words

@@ -6,12 +6,12 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import cast
 
-from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import SUPPORTED, canonical_metric, canonical_name, counts_as
-from apis.garden.v1beta1.quotadecision import DENY, GRANT
-from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.common.amounts import parsed_nanos
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.metric_names import SUPPORTED, canonical_metric, canonical_name, counts_as
+from apis.garden.v1beta1.quotas.budget import budget_metrics
+from apis.garden.v1beta1.quotas.quotadecision import DENY, GRANT
+from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawAppliedQuotaSpec, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.names import dns1123_subdomain

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import cast
 
-from apis.garden.v1beta1.groupings import BY_NAMESPACE
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import dict_at
 from quotaapi.console.calls import ConsoleError

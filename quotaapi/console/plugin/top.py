@@ -10,8 +10,8 @@ rankings aren't merged, because several quotas can cover the same objects.
 from dataclasses import dataclass, replace
 from typing import cast
 
-from apis.garden.v1beta1.amounts import metric_noun
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_OBJECT, BY_QUOTA, OBJECT_LABEL_PREFIX
+from apis.garden.v1beta1.common.amounts import metric_noun
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_OBJECT, BY_QUOTA, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.calls import if_allowed

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
 from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row
 from quotaapi.console.plugin.ranking import Consumer, Ranking
 from quotaapi.console.usage_values import UsageRow

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from typing import Final
 
-from apis.garden.v1beta1.amounts import metric_noun
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import metric_noun
+from apis.garden.v1beta1.common.metric_names import COST
 from quotaapi.console.division import Branch, DividedLimit, Tree
 from quotaapi.console.names import metric_word
 from quotaapi.console.plugin.view import Row, View, note

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from apis.garden.v1beta1.amounts import metric_noun
-from apis.garden.v1beta1.metric_names import counts_as
+from apis.garden.v1beta1.common.amounts import metric_noun
+from apis.garden.v1beta1.common.metric_names import counts_as
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.names import metric_named

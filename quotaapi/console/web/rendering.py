@@ -11,16 +11,16 @@ from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from admission.quota.model.usage import encode
-from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
-from apis.garden.v1beta1.budget import unit_suffix
-from apis.garden.v1beta1.cluster_reports import reports_for
-from apis.garden.v1beta1.common import enforced_condition, some_names
-from apis.garden.v1beta1.member_namespaces import namespaces_condition
-from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.metric_names import COST, canonical_metric, canonical_name
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.secretbindings import secret_of
-from apis.garden.v1beta1.workers import MAX_MACHINES
+from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.common.fields import enforced_condition, some_names
+from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, canonical_name
+from apis.garden.v1beta1.gardener.secretbindings import secret_of
+from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
+from apis.garden.v1beta1.metering.cluster_reports import reports_for
+from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
+from apis.garden.v1beta1.metering.meter_status import ready_condition
+from apis.garden.v1beta1.quotas.budget import unit_suffix
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console import reader

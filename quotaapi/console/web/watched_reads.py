@@ -16,7 +16,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from apis.garden.v1beta1.budget import budget_metrics
+from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.register import BY_PLURAL
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object

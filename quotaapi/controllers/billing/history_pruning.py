@@ -48,10 +48,10 @@ from apis.garden.storage_keys import (
     resource_prefix,
     workloads_key,
 )
-from apis.garden.v1beta1 import refusal
-from apis.garden.v1beta1.bill import WORKLOAD_DAYS
-from apis.garden.v1beta1.correction import BOOKING_INDEX, CORRECTION
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.reports import refusal
+from apis.garden.v1beta1.reports.bill import WORKLOAD_DAYS
+from apis.garden.v1beta1.reports.correction import BOOKING_INDEX, CORRECTION
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Transaction
 from apis.meta.unstructured import text_at

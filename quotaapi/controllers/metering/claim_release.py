@@ -27,8 +27,8 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER, OWNER_INDEX, Owner
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, RETIREMENT_FINALIZER, is_retiring
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, OWNER_INDEX, Owner
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, RETIREMENT_FINALIZER, is_retiring
 from apis.garden.v1beta1.register import METER, QUOTA_CLAIM, SHOOT
 from apis.meta import metrics
 from apis.meta.storage.record import Record

@@ -21,9 +21,9 @@ from typing import Final
 
 from admission.enforcement.heartbeats import Heartbeat, Progress, Sender
 from apis.garden.storage_keys import HEARTBEATS, object_key, resource_prefix
-from apis.garden.v1beta1.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
-from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
-from apis.garden.v1beta1.meter_status import (
+from apis.garden.v1beta1.metering.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
+from apis.garden.v1beta1.metering.heartbeat import INTERVAL_SECONDS
+from apis.garden.v1beta1.metering.meter_status import (
     HIBERNATED,
     NO_HEARTBEAT,
     READY,
@@ -31,7 +31,7 @@ from apis.garden.v1beta1.meter_status import (
     owes_heartbeats,
     ready_condition,
 )
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, entries_of, shoot_of_cluster
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, entries_of, shoot_of_cluster
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339

@@ -7,7 +7,7 @@ import asyncio
 from typing import Final
 
 from apis.garden.storage_keys import resource_prefix
-from apis.garden.v1beta1.cluster_reports import meter_status
+from apis.garden.v1beta1.metering.cluster_reports import meter_status
 from apis.garden.v1beta1.register import METER, METERED_CLUSTER
 from apis.meta.storage.record import Record
 from apis.meta.values import Object

@@ -12,7 +12,7 @@ from typing import Final
 from admission.quota.model.budget_status import outdated_at
 from admission.quota.model.spending import millis_of, moment_of
 from admission.quota.write_rules.budget_refresh import BudgetRefresh
-from apis.garden.v1beta1.budget_use import BUDGET_INDEX
+from apis.garden.v1beta1.quotas.budget_use import BUDGET_INDEX
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from quotaapi.controllers.quotas.usage_refresh import ledger_and_quota, usages_of_changed_quota
 from quotaapi.controllers.runtime.context import ControllerContext, PacedWriter

@@ -5,7 +5,7 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.common import EXPIRING
+from apis.garden.v1beta1.common.fields import EXPIRING
 from apis.garden.v1beta1.register import QUOTA_CLAIM
 from apis.meta import metrics
 from apis.meta.storage.record import Record

@@ -11,8 +11,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.quotarequest import expired_status
-from apis.garden.v1beta1.quotarequest_conditions import GRANTED, PENDING
+from apis.garden.v1beta1.quotas.quotarequest import expired_status
+from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED, PENDING
 from apis.garden.v1beta1.register import QUOTA_REQUEST
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339

@@ -30,11 +30,11 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.cloudprofile import CLOUD_PROFILE
-from apis.garden.v1beta1.meter import METER
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER
-from apis.garden.v1beta1.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, ready_condition
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.cloudprofile import CLOUD_PROFILE
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.metering.meter import METER
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
+from apis.garden.v1beta1.quotas.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, ready_condition
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import at
 from apis.meta.values import Object

@@ -13,10 +13,10 @@ from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
 from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.common import IN_USE, PROTECTED, is_protected
-from apis.garden.v1beta1.quota import selector_of
+from apis.garden.v1beta1.common.fields import IN_USE, PROTECTED, is_protected
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_REQUEST
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.group import GROUP
 from apis.meta.values import Object
 from quotaapi.controllers.quotas.grant_expiration import end_request

@@ -4,7 +4,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.quotarequest_conditions import DENIED, EXPIRED
+from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, EXPIRED
 from apis.garden.v1beta1.register import QUOTA_REQUEST
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339

@@ -13,7 +13,7 @@ from admission.quota.ledgers.quota_ledgers import shows_limits
 from admission.quota.model.views import QuotaView
 from admission.quota.write_rules.quota_change import UsageRefresh
 from apis.garden.storage_keys import object_key, resource_prefix
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.storage.record import Record
 from quotaapi.controllers.runtime.context import ControllerContext, PacedWriter

@@ -24,11 +24,11 @@ from admission.quota.model.views import QuotaView
 from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.deadline_change import DeadlineChange
 from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.budget_use import BUDGET_INDEX
-from apis.garden.v1beta1.common import EXHAUSTED
+from apis.garden.v1beta1.common.fields import EXHAUSTED
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.gardener.shoot import SPENT_BUDGETS
+from apis.garden.v1beta1.quotas.budget_use import BUDGET_INDEX
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE, SHOOT
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.shoot import SPENT_BUDGETS
 from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.storage.record import InconsistentRecord, Record

@@ -12,7 +12,7 @@ from functools import partial
 
 from admission.shoots.budget_expiration import annotations_of, expires_by_budget
 from admission.shoots.lifetimes import expiration_of
-from apis.garden.v1beta1.common import EXPIRING
+from apis.garden.v1beta1.common.fields import EXPIRING
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta import metrics
 from apis.meta.storage.record import Record

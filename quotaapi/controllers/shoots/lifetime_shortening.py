@@ -33,8 +33,8 @@ from apis.garden.storage_keys import (
     pending_lifetime_key,
     resource_prefix,
 )
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.register import QUOTA
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.storage.record import Record

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, cast
 
 from admission.meter_pricing.claim_items import parts_in
 from admission.quota.model.usage import decode, encode
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER, metered_name
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, metered_name
 from apis.garden.v1beta1.wire.quotaclaim import (
     RawEviction,
     RawNode,

@@ -11,12 +11,12 @@ from typing import Any, NoReturn, cast
 
 from admission.meter_pricing.claim_items import line_items_status
 from admission.quota.model.usage import Usage, encode
-from apis.garden.v1beta1.claim_increase import FOR_SERVICE, INCREASE, increase_annotation
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER
-from apis.garden.v1beta1.meteredcluster import CHARGE_TO
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
-from apis.garden.v1beta1.refusal_causes import WORTH_A_RETRY, objections_of, refusal_message, shortages_of
-from apis.garden.v1beta1.shoot import binding_of
+from apis.garden.v1beta1.gardener.shoot import binding_of
+from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE, INCREASE, increase_annotation
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY, objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.selectors import escape_field_value

@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, cast
 
 from admission.meter_pricing.limited_metrics import Quota, limited_by, parse_quota
-from apis.garden.v1beta1.meter import DENY, OBSERVE, WARN
-from apis.garden.v1beta1.quota import MAX_DEPTH
+from apis.garden.v1beta1.metering.meter import DENY, OBSERVE, WARN
+from apis.garden.v1beta1.quotas.quota import MAX_DEPTH
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.clock import utc_now
 from apis.meta.values import Object

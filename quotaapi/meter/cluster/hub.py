@@ -9,8 +9,8 @@ replica whose credential is refused becomes unready, because that doesn't pass, 
 
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.meter_status import EARLIER_WRITES, is_ready, ready_condition
-from apis.garden.v1beta1.meteredcluster import entries_of
+from apis.garden.v1beta1.metering.meter_status import EARLIER_WRITES, is_ready, ready_condition
+from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from quotaapi.kube.errors import Forbidden, KubeError, Unauthorized
 from quotaapi.meter.cluster.context import MeterContext
 

@@ -10,9 +10,9 @@ A meter that may not speak keeps its webhooks, but writes nothing. It treats tha
 import logging
 from collections.abc import Callable
 
-from apis.garden.v1beta1.cluster_reports import is_entry_of
-from apis.garden.v1beta1.meter import WARN
-from apis.garden.v1beta1.meteredcluster import entries_of, is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.metering.cluster_reports import is_entry_of
+from apis.garden.v1beta1.metering.meter import WARN
+from apis.garden.v1beta1.metering.meteredcluster import entries_of, is_retiring, shoot_of_cluster
 from apis.garden.v1beta1.wire.meter import RawMeter, RawMeterEntry
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object

@@ -11,7 +11,7 @@ everything is charged to the Shoot's namespace.
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object

@@ -18,8 +18,8 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.meteredcluster import MAX_ALLOCATABLE
+from apis.garden.v1beta1.common.amounts import parsed_nanos
+from apis.garden.v1beta1.metering.meteredcluster import MAX_ALLOCATABLE
 from apis.meta.types.quantity import text_of
 from apis.meta.unstructured import dict_at, find_condition
 from apis.meta.values import Object

@@ -8,7 +8,7 @@ import time
 from contextlib import suppress
 from typing import Final
 
-from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.metering.meter import PODS
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.values import Object

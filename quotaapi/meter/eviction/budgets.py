@@ -8,10 +8,10 @@ is spent, taking grants and corrections into account.
 from collections.abc import Mapping
 from typing import Final
 
-from apis.garden.v1beta1.budget import grace_seconds_of, is_evicting
-from apis.garden.v1beta1.common import EXHAUSTED
-from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.usagereport import SUBRESOURCE
+from apis.garden.v1beta1.common.fields import EXHAUSTED
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.quotas.budget import grace_seconds_of, is_evicting
+from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.usagereport import RawUsageReport
 from apis.meta.types.times import parse_rfc3339

@@ -13,8 +13,8 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final, NoReturn
 
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.meter_status import is_emergency
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.metering.meter_status import is_emergency
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object

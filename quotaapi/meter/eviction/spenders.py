@@ -5,7 +5,7 @@ from collections.abc import Container, Iterator, Mapping
 from typing import NamedTuple
 
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import DENY, PODS, RESOURCE_CLAIMS
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
 from quotaapi.meter.cluster.live_reads import read

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import urlsplit
 
-from apis.garden.v1beta1.meter import FAIL, IGNORE, OBSERVE
+from apis.garden.v1beta1.metering.meter import FAIL, IGNORE, OBSERVE
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object

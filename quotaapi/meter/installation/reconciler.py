@@ -18,7 +18,7 @@ from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.meter_status import is_emergency
+from apis.garden.v1beta1.metering.meter_status import is_emergency
 from apis.meta.values import Object
 from quotaapi.kube.api_client import APPLY, MERGE_PATCH, KubeClient
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
-from apis.garden.v1beta1.claim_owners import METER_FINALIZER
-from apis.garden.v1beta1.meteredcluster import shoot_of_cluster
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.metering.meteredcluster import shoot_of_cluster
 from apis.meta.types.selectors import escape_field_value
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, NotFound

@@ -14,9 +14,9 @@ from typing import Any, Final
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.resource_claims import claims_of_pod
-from apis.garden.v1beta1.meter import DENY, PODS, fails_closed, group_and_resource
-from apis.garden.v1beta1.meter_status import MAX_CLASS_METRICS
-from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, DEVICES_OF_CLASS
+from apis.garden.v1beta1.metering.meter import DENY, PODS, fails_closed, group_and_resource
+from apis.garden.v1beta1.metering.meter_status import MAX_CLASS_METRICS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import ReadOnlyObject

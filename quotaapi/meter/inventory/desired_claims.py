@@ -13,8 +13,8 @@ from collections.abc import Collection, Container
 from dataclasses import replace
 
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.meter import count_metric
-from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
+from apis.garden.v1beta1.metering.meter import count_metric
+from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
 from quotaapi.meter.claims import rule
 from quotaapi.meter.claims.claim_format import Claim

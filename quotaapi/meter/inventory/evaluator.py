@@ -13,7 +13,7 @@ from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey, ReferencedResource
 from admission.meter_pricing.references import Lookup
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
+from apis.garden.v1beta1.metering.meter import PODS, VOLUME_CLAIMS
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass

@@ -5,9 +5,9 @@ import math
 from collections.abc import Container, Iterator
 from typing import Final, NamedTuple, cast
 
-from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, is_denying
-from apis.garden.v1beta1.meter import DENY, PODS
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.common.fields import BELOW_THRESHOLD, EXHAUSTED, is_denying
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.metering.meter import DENY, PODS
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.field_errors import go_quote
 from apis.meta.types.times import parse_rfc3339

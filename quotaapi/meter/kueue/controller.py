@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.metering.meter import PODS
 from apis.meta import metrics
 from apis.meta.values import Object
 from quotaapi.kube.controller_loop import Again, ControllerLoop

@@ -13,7 +13,7 @@ from itertools import filterfalse
 from typing import Final
 
 from admission.meter_pricing.pod_resources import with_default_requests
-from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject

@@ -11,7 +11,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.metering.meter import PODS
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all

@@ -11,7 +11,7 @@ from admission.meter_pricing.pod_resources import amounts, pod_resources, runnin
 from admission.meter_pricing.services import service_counts
 from admission.quota.model.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
-from apis.garden.v1beta1.metric_names import is_gpu
+from apis.garden.v1beta1.common.metric_names import is_gpu
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339

@@ -33,7 +33,7 @@ from admission.meter_pricing.price_list import MeterPrices
 from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_node, requested_devices
 from admission.quota.model.usage import Usage, difference
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS
+from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.units import ZERO
 from apis.meta.unstructured import list_at, own_namespace, text_at

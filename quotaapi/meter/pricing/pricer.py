@@ -20,8 +20,7 @@ from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_node, with_gpu_prices
 from admission.meter_pricing.volume_claims import bound_volume_usage, volume_claim_usage
 from admission.quota.model.usage import Usage, difference
-from apis.garden.v1beta1 import meter as meters
-from apis.garden.v1beta1.metric_names import (
+from apis.garden.v1beta1.common.metric_names import (
     COST,
     DEVICES_OF_CLASS,
     MAX_NAME_LENGTH,
@@ -29,7 +28,8 @@ from apis.garden.v1beta1.metric_names import (
     is_extended_resource,
     is_fixed_name,
 )
-from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
+from apis.garden.v1beta1.metering import meter as meters
+from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, Nanos

@@ -12,8 +12,8 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final, NamedTuple, NoReturn
 
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.meteredcluster import MAX_CONTENT_BYTES, entries_of
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.metering.meteredcluster import MAX_CONTENT_BYTES, entries_of
 from apis.garden.v1beta1.wire.meter import RawMeterEntry
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
 from apis.meta.encoding import codec

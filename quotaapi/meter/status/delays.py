@@ -8,7 +8,7 @@ import time
 from collections.abc import Container, Iterable
 from typing import Final
 
-from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, MAX_DELAYED
+from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, MAX_DELAYED
 from quotaapi.kube.api_client import WATCH_GRACE_SECONDS
 from quotaapi.kube.informer import WATCH_SECONDS
 from quotaapi.kube.keys import Key

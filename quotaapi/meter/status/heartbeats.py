@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Final, NoReturn
 
-from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS, KIND, SUBRESOURCE
+from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS, KIND, SUBRESOURCE
 from apis.group import GARDEN_V1BETA1
 from apis.meta.values import Object
 from quotaapi.kube.controller_loop import Again, ControllerLoop

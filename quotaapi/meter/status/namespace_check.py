@@ -8,10 +8,10 @@ import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NoReturn
 
-from apis.garden.v1beta1.common import some_names
-from apis.garden.v1beta1.member_namespaces import MAX_LISTED, NAMESPACES_MATCH, NamespaceReason
-from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL, IGNORE, NODES
-from apis.garden.v1beta1.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.metering.member_namespaces import MAX_LISTED, NAMESPACES_MATCH, NamespaceReason
+from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE, NODES
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.meter.cluster.context import MeterContext

@@ -4,7 +4,7 @@ import asyncio
 from collections import Counter
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.meter_status import MAX_UNCONTROLLED
+from apis.garden.v1beta1.metering.meter_status import MAX_UNCONTROLLED
 from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory.cache import Inventory
 

@@ -16,9 +16,9 @@ from collections.abc import Container, Mapping, Set
 from datetime import UTC, datetime
 from typing import Final
 
-from apis.garden.v1beta1.common import some_names
-from apis.garden.v1beta1.meter import OBSERVE, PODS
-from apis.garden.v1beta1.meter_status import (
+from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.metering.meter import OBSERVE, PODS
+from apis.garden.v1beta1.metering.meter_status import (
     EARLIER_WRITES,
     EMERGENCY_SWITCH,
     MAX_UNCOUNTED,

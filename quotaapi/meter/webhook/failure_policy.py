@@ -14,7 +14,7 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, NamedTuple, NoReturn
 
-from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL, IGNORE
+from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.errors import KubeUnavailable, Refused, TooManyRequests
 

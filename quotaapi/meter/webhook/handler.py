@@ -17,7 +17,7 @@ from weakref import WeakValueDictionary
 
 from admission.meter_pricing.quote import ONLY_WARNS, quote, wants_quote
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
+from apis.garden.v1beta1.metering.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
 from apis.meta.errors import StatusError

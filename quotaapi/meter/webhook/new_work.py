@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from admission.meter_pricing.quote import wants_quote
-from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
+from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object

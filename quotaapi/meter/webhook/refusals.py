@@ -8,10 +8,10 @@ from datetime import timedelta
 from typing import Final
 
 from admission.meter_pricing.price_list import CostPart
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST, format_of
-from apis.garden.v1beta1.refusal_causes import (
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, format_of
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.quotas.refusal_causes import (
     NOTE,
     WORTH_A_RETRY,
     ExceededLimit,

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from admission.meter_pricing.program import FieldPath, Program
-from apis.garden.v1beta1.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
+from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
 from apis.meta.encoding import codec
 from apis.meta.values import ReadOnlyObject
 

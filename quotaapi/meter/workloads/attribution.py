@@ -9,7 +9,7 @@ import sys
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.quotaclaim_fields import MAX_LABELS
+from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object

@@ -12,7 +12,7 @@ from admission.interface import ObjectWrite
 from admission.quota.charged_kind import Cost, Read
 from admission.shoots.reviewer import ShootReviewer, quota_figures
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, charged_of
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, charged_of
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
 from quotaapi.quotaserver.computed.shoot_review import review_status

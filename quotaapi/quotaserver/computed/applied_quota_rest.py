@@ -31,10 +31,10 @@ from apis.garden.storage_keys import (
     object_key,
     resource_prefix,
 )
-from apis.garden.v1beta1.appliedquota import with_currency
-from apis.garden.v1beta1.common import ENFORCED
+from apis.garden.v1beta1.common.fields import ENFORCED
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.quotas.appliedquota import with_currency
 from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA, QUOTA_USAGE
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
 from apis.meta import errors
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object, valueclass

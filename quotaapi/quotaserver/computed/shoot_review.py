@@ -23,8 +23,8 @@ from admission.quota.write_rules.charged_change import Judgement
 from admission.shoots.largest_group import ReviewedShoot, WorkerGroup
 from admission.shoots.limit_ranges.limits import ShootBounds
 from admission.shoots.reviewer import Reviewed, ShootReviewer, quota_figures
-from apis.garden.v1beta1.shoot import EXPIRATION
-from apis.garden.v1beta1.workers import workers_of
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.workers import workers_of
 from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded

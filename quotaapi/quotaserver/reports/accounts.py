@@ -26,7 +26,7 @@ Current usage is treated like one more day, so the same rules apply to it. This 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from admission.quota.model.books import Owners, OwningQuota
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from apis.meta.values import valueclass
 from quotaapi.quotaserver.reports.scope import ReportScope
 

@@ -8,8 +8,8 @@ from typing import Final
 from admission.enforcement.gaps import Gap, decode_gaps
 from admission.enforcement.heartbeats import Heartbeat
 from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS, object_key, resource_prefix
-from apis.garden.v1beta1.meter import METER
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER
+from apis.garden.v1beta1.metering.meter import METER
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.apiserver.offload import in_parts

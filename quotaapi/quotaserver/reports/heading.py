@@ -7,10 +7,10 @@ from admission.enforcement.metering import UNREADY_GRACE_PERIOD, Metering, Meter
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.groupings import LABEL_PREFIX
-from apis.garden.v1beta1.metric_names import COST, is_fixed_name
-from apis.garden.v1beta1.quota import QUOTA
-from apis.garden.v1beta1.reports import Unit, unit_of
+from apis.garden.v1beta1.common.metric_names import COST, is_fixed_name
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.reports.groupings import LABEL_PREFIX
+from apis.garden.v1beta1.reports.parameters import Unit, unit_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.scope import Access, ReportScope

@@ -7,9 +7,9 @@ from contextlib import suppress
 from datetime import date
 from typing import Final
 
-from apis.garden.v1beta1.groupings import Groupings
-from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.reports import DEFAULT_LIMIT, MAX_LIMIT, is_label_filter
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.reports.groupings import Groupings
+from apis.garden.v1beta1.reports.parameters import DEFAULT_LIMIT, MAX_LIMIT, is_label_filter
 from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote

@@ -2,7 +2,7 @@
 
 from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import QUOTA_REQUEST
-from apis.garden.v1beta1.usagereport import revealed
+from apis.garden.v1beta1.reports.usagereport import revealed
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.reports.parameters import invalid_token, limit_parameter

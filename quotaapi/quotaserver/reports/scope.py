@@ -13,7 +13,7 @@ from datetime import date
 from enum import Enum, auto
 
 from apis.garden.storage_keys import namespace_ledgers_prefix, object_key
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta import errors
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at

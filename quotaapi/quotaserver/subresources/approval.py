@@ -13,9 +13,9 @@ from typing import Final
 from aiohttp import web
 
 from admission.cluster_lookups import Rights
-from apis.garden.v1beta1 import quotadecision
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas import quotadecision
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta import errors, field_errors
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource

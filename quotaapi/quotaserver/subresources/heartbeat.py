@@ -10,8 +10,8 @@ from typing import Final
 from aiohttp import web
 
 from admission.enforcement.heartbeats import Progress, Sender
-from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, HEARTBEAT, KIND
-from apis.garden.v1beta1.meteredcluster import METERED_CLUSTER, entries_of
+from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, HEARTBEAT, KIND
+from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, entries_of
 from apis.meta import errors
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.handlers.verbs import Api

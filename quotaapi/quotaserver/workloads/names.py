@@ -5,9 +5,9 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from admission.quota.model.usage import decode, rate_of
-from apis.garden.v1beta1.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
-from apis.garden.v1beta1.meteredcluster import member_of
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.metering.meteredcluster import member_of
+from apis.garden.v1beta1.reports.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.meta.storage.record import Record
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, text_at

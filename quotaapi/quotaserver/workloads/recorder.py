@@ -31,8 +31,8 @@ from apis.garden.storage_keys import (
     split_object_key,
     workloads_key,
 )
-from apis.garden.v1beta1.meter import METER
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.metering.meter import METER
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import (
     TransactionError,

@@ -13,7 +13,7 @@ from dataclasses import field, replace
 from typing import Final
 
 from admission.quota.model.books import decode_amounts, encode_amounts
-from apis.garden.v1beta1.bill import WORKLOADS_PER_DAY
+from apis.garden.v1beta1.reports.bill import WORKLOADS_PER_DAY
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.units import ZERO, AnyAmount, NanoHours, Nanos

@@ -11,7 +11,7 @@ from datetime import date, timedelta
 from typing import Final, NamedTuple
 
 from admission.quota.model.spending import DAY, day_of
-from apis.garden.v1beta1.bill import WORKLOAD_DAYS
+from apis.garden.v1beta1.reports.bill import WORKLOAD_DAYS
 from apis.meta.types.units import (
     ZERO,
     NanoHours,

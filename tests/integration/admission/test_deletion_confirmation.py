@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from apis.garden.v1beta1.shoot import CONFIRMATION, CREATION_TIME
+from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, CREATION_TIME
 from apis.meta.encoding.codec import decode_json
 from apis.meta.types.times import format_rfc3339
 from tests.builders import a_binding, a_profile, a_quota, a_shoot

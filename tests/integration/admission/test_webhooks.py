@@ -9,7 +9,7 @@ import aiohttp
 import pytest
 
 from admission.plugins.created_by import CREATED_BY
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker, an_object
 from tests.harness.admission_folder import AdmissionFolder, wait_for_metric

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT
 from apis.meta.types.times import format_rfc3339, next_month
 from tests.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot, an_object
 from tests.facts import mentions

@@ -7,8 +7,8 @@ from functools import partial
 import pytest
 import pytest_asyncio
 
-from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT, ExhaustedBudget
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT, ExhaustedBudget
 from apis.meta.types.quantity import nano_hours_of
 from apis.meta.types.times import format_rfc3339
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot

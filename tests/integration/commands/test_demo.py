@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from apis.garden.v1beta1.common import QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.common.fields import QUOTA_ONLY_WARNS
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import is_ready
+from apis.garden.v1beta1.metering.meter_status import is_ready
 from quotaapi import __version__
 from tests.builders import a_core, a_metered_cluster
 from tests.facts import mentions

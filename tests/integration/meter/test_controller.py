@@ -12,8 +12,8 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.meta import errors
 from apis.meta.values import Object
 from quotaapi.cli.meter.preflight import connect

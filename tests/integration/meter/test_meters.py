@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from apis.garden.v1beta1.common import enforced_condition
+from apis.garden.v1beta1.common.fields import enforced_condition
 from tests.builders import (
     a_binding,
     a_claim,

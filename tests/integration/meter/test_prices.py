@@ -6,7 +6,7 @@ from decimal import Decimal
 
 import pytest
 
-from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION
+from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
 from apis.meta.types.quantity import nanos_of
 from tests.builders import a_core, a_meter, a_pod
 from tests.facts import mentions

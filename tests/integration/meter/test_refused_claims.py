@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from apis.garden.v1beta1.common import enforced_condition
-from apis.garden.v1beta1.meter_status import ready_condition
+from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.meta.clock import utc_now
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at

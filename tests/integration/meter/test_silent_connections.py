@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.garden.v1beta1 import heartbeat
+from apis.garden.v1beta1.metering import heartbeat
 from quotaapi.kube.api_client import WATCH_GRACE_SECONDS
 from quotaapi.kube.informer import PAUSE_SECONDS, WATCH_SECONDS
 from quotaapi.kube.kube_api import TIMEOUT_SECONDS

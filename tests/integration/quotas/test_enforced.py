@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from admission.meter_pricing.limited_metrics import MAX_ADDED_NAMES
-from apis.garden.v1beta1.common import enforced_condition
-from apis.garden.v1beta1.quota import ready_condition
+from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.quotas.quota import ready_condition
 from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
 from tests.builders import a_binding, a_claim, a_core, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from apis.garden.v1beta1.common import IN_USE
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.common.fields import IN_USE
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
 from tests.facts import mentions
 from tests.harness.api import Api, Object, path_of

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from admission.quota.write_rules.quota_change import REFRESHED_USAGES
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
 from tests.facts import mentions

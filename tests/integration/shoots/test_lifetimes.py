@@ -10,7 +10,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.encoding.codec import decode_json
 from apis.meta.schema.object_meta import MAX_ANNOTATIONS_BYTES
 from apis.meta.types.times import format_rfc3339, parse_rfc3339

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.values import Object
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.harness.api import Api

@@ -10,7 +10,7 @@ from admission.quota.model.grants import grant_of
 from admission.quota.model.usage import Usage, add, decode
 from admission.quota.model.views import quota_references
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_metric
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, canonical_metric
 from apis.meta.errors import StatusError
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object

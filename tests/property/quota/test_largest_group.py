@@ -11,7 +11,7 @@ from admission.quota.write_rules.charged_change import ChargedChange
 from admission.shoots.kind import SHOOT_KIND
 from admission.shoots.largest_group import ReviewedShoot, WorkerGroup
 from apis.garden.storage_keys import namespace_ledger_key
-from apis.garden.v1beta1.workers import MAX_MACHINES
+from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests import builders

@@ -15,7 +15,7 @@ from apis.garden.storage_keys import (
     object_key,
     quota_references_key,
 )
-from apis.garden.v1beta1.metric_names import canonical_metric
+from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation

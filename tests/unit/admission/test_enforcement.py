@@ -7,7 +7,7 @@ import pytest
 from admission.enforcement.condition import judge
 from admission.enforcement.metering import Metering, MeterState
 from admission.enforcement.verdict import Verdict
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from tests.builders import a_core, a_metered_cluster, a_quota, an_entry
 from tests.fakes.meter_states import HUB_UID, a_meter_state, state_in
 

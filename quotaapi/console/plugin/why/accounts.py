@@ -9,13 +9,13 @@ from typing import Final, cast
 
 from admission.meter_pricing.pod_resources import amounts
 from admission.quota.model.usage import QuotaLimit
-from apis.garden.v1beta1.appliedquota import currency_of
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import Action, action_of, quota_of
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.metric_names import canonical_name, format_of
-from apis.garden.v1beta1.quota import parent_of, selector_of
-from apis.garden.v1beta1.refusal_causes import NextSteps
+from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
+from apis.garden.v1beta1.common.metric_names import canonical_name, format_of
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.budget import limited_metrics
+from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
+from apis.garden.v1beta1.quotas.refusal_causes import NextSteps
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.units import Nanos

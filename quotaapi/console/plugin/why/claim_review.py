@@ -3,10 +3,10 @@
 from typing import cast
 
 from admission.quota.model.usage import decode, difference
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, canonical_name
-from apis.garden.v1beta1.quotaclaim import binding_of, charged_of
-from apis.garden.v1beta1.refusal_causes import QUOTA_EXCEEDED, objections_of, shortages_of
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, canonical_name
+from apis.garden.v1beta1.metering.quotaclaim import binding_of, charged_of
+from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED, objections_of, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.group import GROUP
 from apis.meta.types.quantity import NANOS, nanos_of

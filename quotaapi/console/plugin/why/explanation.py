@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
-from apis.garden.v1beta1.common import amount_text
-from apis.garden.v1beta1.metric_names import format_of
-from apis.garden.v1beta1.refusal_causes import objections_of, shortages_of
-from apis.garden.v1beta1.workers import MAX_MACHINES
+from apis.garden.v1beta1.common.fields import amount_text
+from apis.garden.v1beta1.common.metric_names import format_of
+from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
+from apis.garden.v1beta1.quotas.refusal_causes import objections_of, shortages_of
 from apis.meta.types.quantity import nanos_of, text_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object

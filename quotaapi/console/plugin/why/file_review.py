@@ -22,8 +22,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT
-from apis.garden.v1beta1.refusal_causes import OBJECTION
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT
+from apis.garden.v1beta1.quotas.refusal_causes import OBJECTION
 from apis.group import GROUP
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object

@@ -4,7 +4,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS, meter_name
+from apis.garden.v1beta1.metering.meter import PODS, VOLUME_CLAIMS, meter_name
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.calls import ConsoleError, if_readable

@@ -3,8 +3,8 @@
 from typing import Final
 
 from admission.quota.model.usage import difference
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.refusal_causes import OBJECTION
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.quotas.refusal_causes import OBJECTION
 from apis.group import GROUP
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at

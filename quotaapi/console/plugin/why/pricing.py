@@ -17,10 +17,18 @@ from admission.meter_pricing.resource_claims import requested_devices
 from admission.meter_pricing.services import service_counts
 from admission.meter_pricing.volume_claims import broader_metrics, volume_claim_usage
 from admission.quota.model.usage import Usage, decode, encode
-from apis.garden.v1beta1.meter import DENY, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS, count_metric, meter_name
-from apis.garden.v1beta1.metric_names import ACCELERATORS, CLAIM_COUNT, COST
-from apis.garden.v1beta1.quotaclaim import charged_of
-from apis.garden.v1beta1.refusal_causes import NOTE, OBJECTION, QUOTA_EXCEEDED, shortages_of
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, CLAIM_COUNT, COST
+from apis.garden.v1beta1.metering.meter import (
+    DENY,
+    PODS,
+    RESOURCE_CLAIMS,
+    SERVICES,
+    VOLUME_CLAIMS,
+    count_metric,
+    meter_name,
+)
+from apis.garden.v1beta1.metering.quotaclaim import charged_of
+from apis.garden.v1beta1.quotas.refusal_causes import NOTE, OBJECTION, QUOTA_EXCEEDED, shortages_of
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at

@@ -6,8 +6,8 @@ from typing import Final
 
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from admission.quota.model.usage import QuotaLimit, Usage, encode
-from apis.garden.v1beta1.metric_names import ACCELERATORS, DEVICES_OF_CLASS
-from apis.garden.v1beta1.refusal_causes import (
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, DEVICES_OF_CLASS
+from apis.garden.v1beta1.quotas.refusal_causes import (
     BUDGET_SPENT,
     NO_NEXT_STEPS,
     OBJECTION,

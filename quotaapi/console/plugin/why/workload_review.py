@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.meter import PODS, count_metric
+from apis.garden.v1beta1.metering.meter import PODS, count_metric
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object

@@ -18,9 +18,9 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA, BY_WORKLOAD, LABEL_PREFIX, OBJECT_LABEL_PREFIX
-from apis.garden.v1beta1.reports import is_label_filter
-from apis.garden.v1beta1.usagereport import is_group
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, BY_WORKLOAD, LABEL_PREFIX, OBJECT_LABEL_PREFIX
+from apis.garden.v1beta1.reports.parameters import is_label_filter
+from apis.garden.v1beta1.reports.usagereport import is_group
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
 from quotaapi.console.calls import ConsoleError
 from quotaapi.console.periods import DayRange

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Final
 
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.metric_names import COST, canonical_name, format_of
+from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
+from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.calls import ConsoleError

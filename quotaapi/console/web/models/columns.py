@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title
-from apis.garden.v1beta1.metric_names import (
+from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.common.metric_names import (
     COST,
     OTHER_ACCELERATORS,
     canonical_metric,

@@ -6,8 +6,8 @@ warns about those itself.
 
 from collections.abc import Iterator, Sequence
 
-from apis.garden.v1beta1.budget import WhenSpent, period_of, when_spent_of
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quotas.budget import WhenSpent, period_of, when_spent_of
+from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota, RawQuotaSpec
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import ReadOnlyObject

@@ -5,8 +5,8 @@ from datetime import date, timedelta
 from decimal import Decimal
 from functools import partial
 
-from apis.garden.v1beta1.amounts import PlainUnit, amount_phrase, metric_title
-from apis.garden.v1beta1.common import Action
+from apis.garden.v1beta1.common.amounts import PlainUnit, amount_phrase, metric_title
+from apis.garden.v1beta1.common.fields import Action
 from apis.meta.types.times import format_rfc3339
 from quotaapi.console.display import day_text
 from quotaapi.console.evictions import Eviction

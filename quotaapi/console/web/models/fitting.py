@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final, cast
 
-from apis.garden.v1beta1.amounts import exact_text, in_one_unit, parsed_nanos
-from apis.garden.v1beta1.cloudprofile import MACHINE_PRICE
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import COST, format_of
-from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message, shortages_of
+from apis.garden.v1beta1.common.amounts import exact_text, in_one_unit, parsed_nanos
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.metric_names import COST, format_of
+from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
+from apis.garden.v1beta1.quotas.refusal_causes import TooFastForBudget, refusal_message, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.types.units import spent_during, to_nano_hours

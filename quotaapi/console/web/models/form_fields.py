@@ -12,11 +12,11 @@ from collections.abc import Container, Iterable, Mapping
 from datetime import date
 from typing import Final
 
-from apis.garden.v1beta1.amounts import decimal_text, parsed_nanos, readable
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.metric_names import COST, METRICS, canonical_name
-from apis.garden.v1beta1.quota import parent_of
+from apis.garden.v1beta1.common.amounts import decimal_text, parsed_nanos, readable
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.metric_names import COST, METRICS, canonical_name
+from apis.garden.v1beta1.quotas.budget import budget_metrics
+from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object

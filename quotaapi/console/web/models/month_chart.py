@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
 
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO
 from quotaapi.console.bill_values import Bill, PreviousMonth

@@ -3,8 +3,8 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from apis.garden.v1beta1.common import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
-from apis.garden.v1beta1.secretbindings import secret_of
+from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
+from apis.garden.v1beta1.gardener.secretbindings import secret_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace, text_at

@@ -7,11 +7,11 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from apis.garden.v1beta1.amounts import parsed_nanos
-from apis.garden.v1beta1.meter import PODS, VOLUME_CLAIMS
-from apis.garden.v1beta1.meter_prices import price_text
-from apis.garden.v1beta1.metric_names import canonical_name
-from apis.garden.v1beta1.price_confirmation import confirmation_entry
+from apis.garden.v1beta1.common.amounts import parsed_nanos
+from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.common.price_confirmation import confirmation_entry
+from apis.garden.v1beta1.metering.meter import PODS, VOLUME_CLAIMS
+from apis.garden.v1beta1.metering.meter_prices import price_text
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.field_errors import ErrorType
 from apis.meta.unstructured import dict_at, text_at

@@ -14,10 +14,10 @@ from decimal import Decimal
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.amounts import PlainUnit, metric_noun, metric_title, rounded_parts
-from apis.garden.v1beta1.metric_names import COST, counts_as, measured
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.quota import parent_of
+from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, metric_title, rounded_parts
+from apis.garden.v1beta1.common.metric_names import COST, counts_as, measured
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final
 
-from apis.garden.v1beta1.common import some_names
+from apis.garden.v1beta1.common.fields import some_names
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 

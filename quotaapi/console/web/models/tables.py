@@ -22,7 +22,7 @@ from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Generic, Literal, TypeVar
 
-from apis.garden.v1beta1.amounts import PlainUnit, rounded_parts
+from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
 from quotaapi.console.display import visible
 from quotaapi.console.web.models.paging import PAGE_SIZE, Excerpt, excerpt, matching
 

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import cast
 
-from apis.garden.v1beta1.appliedquota import with_currency
-from apis.garden.v1beta1.cluster_reports import uncontrolled_devices
+from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
+from apis.garden.v1beta1.quotas.appliedquota import with_currency
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from quotaapi.console import object_reader, reader

@@ -4,7 +4,7 @@ from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from typing import Generic
 
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from quotaapi.console import reader
 from quotaapi.console.calls import if_allowed
 from quotaapi.console.names import full_name

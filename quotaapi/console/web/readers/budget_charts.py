@@ -5,7 +5,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from admission.quota.history.spending_history import KEPT_DAYS
-from apis.garden.v1beta1.common import quota_of
+from apis.garden.v1beta1.common.fields import quota_of
 from quotaapi.console.bills import BillQuery, read_bill
 from quotaapi.console.calls import if_readable
 from quotaapi.console.limits import AppliedBudget

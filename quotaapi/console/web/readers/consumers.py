@@ -9,8 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
-from apis.garden.v1beta1.groupings import BY_WORKLOAD
-from apis.garden.v1beta1.metric_names import COST, OTHER_ACCELERATORS, measured
+from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, measured
+from apis.garden.v1beta1.reports.groupings import BY_WORKLOAD
 from quotaapi.console.bill_values import Bill
 from quotaapi.console.bills import BillQuery, read_bills
 from quotaapi.console.calls import if_allowed

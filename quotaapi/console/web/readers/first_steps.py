@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, cast
 
-from apis.garden.v1beta1.meter import PODS
+from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import ReadOnlyObject

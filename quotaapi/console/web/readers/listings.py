@@ -2,7 +2,7 @@
 
 from collections.abc import Container, Sequence
 
-from apis.garden.v1beta1.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from quotaapi.console.charged import CLUSTER
 from quotaapi.console.object_reader import charged

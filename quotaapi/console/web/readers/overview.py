@@ -9,10 +9,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from urllib.parse import urlencode
 
-from apis.garden.v1beta1.appliedquota import with_currency
-from apis.garden.v1beta1.groupings import BY_QUOTA
-from apis.garden.v1beta1.metric_names import ACCELERATORS, COST
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST
+from apis.garden.v1beta1.quotas.appliedquota import with_currency
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import next_month

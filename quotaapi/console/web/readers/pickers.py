@@ -1,7 +1,7 @@
 """Reads the choices that forms offer. If the user may not list them, the form shows a plain text field instead."""
 
-from apis.garden.v1beta1.metric_names import COST, KNOWN, SUPPORTED, canonical_metric
-from apis.garden.v1beta1.workers import providers_in
+from apis.garden.v1beta1.common.metric_names import COST, KNOWN, SUPPORTED, canonical_metric
+from apis.garden.v1beta1.gardener.workers import providers_in
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.calls import if_allowed

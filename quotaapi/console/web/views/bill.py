@@ -15,9 +15,10 @@ from datetime import date, timedelta
 from typing import Final
 
 from admission.quota.history.spending_history import KEPT_DAYS
-from apis.garden.v1beta1.bill import BILL, DAY
-from apis.garden.v1beta1.correction import CORRECTION
-from apis.garden.v1beta1.groupings import (
+from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.reports.bill import BILL, DAY
+from apis.garden.v1beta1.reports.correction import CORRECTION
+from apis.garden.v1beta1.reports.groupings import (
     BY_CLUSTER,
     BY_ITEM,
     BY_NAMESPACE,
@@ -26,7 +27,6 @@ from apis.garden.v1beta1.groupings import (
     OBJECT_LABEL_PREFIX,
     Groupings,
 )
-from apis.garden.v1beta1.metric_names import COST, canonical_metric
 from apis.meta.types.units import ZERO
 from quotaapi.console.bill_export import exported
 from quotaapi.console.bill_values import Bill, BillRow

@@ -10,11 +10,11 @@ from aiohttp import web
 
 from admission.shoots.budget_expiration import annotations_of, expires_by_budget
 from admission.shoots.lifetimes import end_of_life, expiration_of
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.workers import workers_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
-from apis.garden.v1beta1.workers import workers_of
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.types.units import ZERO

@@ -16,10 +16,10 @@ from urllib.parse import urlencode
 
 from aiohttp import web
 
-from apis.garden.v1beta1.amounts import PlainUnit
-from apis.garden.v1beta1.correction import CORRECTION, DATE_FORMS, days_of
-from apis.garden.v1beta1.groupings import BY_QUOTA
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.correction import CORRECTION, DATE_FORMS, days_of
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import text_at

@@ -10,11 +10,11 @@ from typing import Final, cast
 
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.quota.model.usage import Usage, encode
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.metric_names import CLAIM_COUNT, COST
-from apis.garden.v1beta1.shoot import DEFAULT_BINDING_KIND
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
+from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, provider_of, workers_of
+from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
-from apis.garden.v1beta1.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos

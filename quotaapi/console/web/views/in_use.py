@@ -13,7 +13,8 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any, Final
 
-from apis.garden.v1beta1.groupings import (
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.reports.groupings import (
     BY_CLUSTER,
     BY_CREATOR,
     BY_NAMESPACE,
@@ -23,8 +24,7 @@ from apis.garden.v1beta1.groupings import (
     OBJECT_LABEL_PREFIX,
     Groupings,
 )
-from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.usagereport import USAGE_REPORT
+from apis.garden.v1beta1.reports.usagereport import USAGE_REPORT
 from apis.meta.unstructured import dict_at, list_at
 from quotaapi.console import object_reader, reader
 from quotaapi.console.calls import if_allowed

@@ -5,8 +5,8 @@ from typing import cast
 
 from aiohttp import web
 
-from apis.garden.v1beta1.meter_prices import MAX_PRICES
-from apis.garden.v1beta1.price_confirmation import PRICE_CONFIRMATION, confirmed_entries
+from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION, confirmed_entries
+from apis.garden.v1beta1.metering.meter_prices import MAX_PRICES
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object

@@ -11,9 +11,9 @@ from typing import cast
 
 from aiohttp import web
 
-from apis.garden.v1beta1.budget import DEFAULT_GRACE_PERIOD, EVICT
-from apis.garden.v1beta1.common import Action, action_of
-from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.common.fields import Action, action_of
+from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, EVICT
+from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject

@@ -6,11 +6,11 @@ from typing import cast
 
 from aiohttp import web
 
-from apis.garden.v1beta1.budget import budget_metrics
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.metric_names import canonical_metric
-from apis.garden.v1beta1.quotadecision import GRANT
-from apis.garden.v1beta1.quotarequest import is_granted
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.quotas.budget import budget_metrics
+from apis.garden.v1beta1.quotas.quotadecision import GRANT
+from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import dict_at

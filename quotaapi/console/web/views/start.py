@@ -8,10 +8,10 @@ from typing import Final, cast
 
 from aiohttp import web
 
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.quota import selector_of
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.quotas.budget import limited_metrics
+from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from quotaapi.console import reader

@@ -4,13 +4,13 @@ from collections.abc import Sequence
 from typing import cast
 
 from admission.meter_pricing.charged_metrics import meter_for
-from apis.garden.v1beta1.budget import limited_metrics
-from apis.garden.v1beta1.common import quota_of
-from apis.garden.v1beta1.meter import PODS
-from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.metric_names import COST
-from apis.garden.v1beta1.quota import Scope, parent_of, selector_of
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS, secret_of
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_of
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.metering.meter_status import ready_condition
+from apis.garden.v1beta1.quotas.budget import limited_metrics
+from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import own_namespace

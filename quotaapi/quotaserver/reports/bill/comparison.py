@@ -22,8 +22,8 @@ from admission.quota.history.month_records import Run
 from admission.quota.history.spending_history import KEPT_DAYS
 from admission.quota.model.books import Books
 from admission.quota.model.spending import DAY, millis_of
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, Groupings
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader

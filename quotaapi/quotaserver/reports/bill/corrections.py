@@ -6,7 +6,7 @@ from dataclasses import field
 from datetime import date
 
 from admission.quota.history.bookings import Booking, BudgetEntry, Entries
-from apis.garden.v1beta1.correction import BOOKING_INDEX, CORRECTION, NAMESPACE_INDEX, days_of
+from apis.garden.v1beta1.reports.correction import BOOKING_INDEX, CORRECTION, NAMESPACE_INDEX, days_of
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass

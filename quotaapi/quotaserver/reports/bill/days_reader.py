@@ -45,7 +45,7 @@ from apis.garden.storage_keys import (
     parse_month_key,
     resource_prefix,
 )
-from apis.garden.v1beta1.quotausage import QUOTA_USAGE
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.ledger_indexes import IDLE_BY_USAGE, LEDGERS_BY_QUOTA

@@ -9,8 +9,8 @@ from datetime import UTC, date, datetime, time, timedelta
 
 from admission.quota.model.books import Books
 from admission.quota.model.usage import rate_of
-from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
 from apis.meta.types.times import next_month
 from apis.meta.types.units import ZERO, NanoHours, Nanos, spent_during, to_nano_hours
 from apis.meta.values import Object

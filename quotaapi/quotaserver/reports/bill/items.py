@@ -14,10 +14,10 @@ from typing import Final
 
 from admission.quota.model.books import Day
 from admission.quota.model.line_items import LineItem
-from apis.garden.v1beta1.amounts import decimal_text, is_size, metric_noun, metric_title
-from apis.garden.v1beta1.bill import MAX_NAMED_ROWS, OTHER
-from apis.garden.v1beta1.groupings import BY_CLUSTER
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import decimal_text, is_size, metric_noun, metric_title
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.bill import MAX_NAMED_ROWS, OTHER
+from apis.garden.v1beta1.reports.groupings import BY_CLUSTER
 from apis.garden.v1beta1.wire.bill import RawRowItem
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, NanoHours

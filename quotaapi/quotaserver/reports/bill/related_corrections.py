@@ -6,7 +6,7 @@ from datetime import timedelta
 
 from admission.quota.model.spending import added
 from admission.quota.model.views import QuotaView
-from apis.garden.v1beta1.groupings import BY_NAMESPACE
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.meta.types.units import to_nano_hours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections

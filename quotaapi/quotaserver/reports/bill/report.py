@@ -15,8 +15,8 @@ from admission.quota.history.spending_history import KEPT_DAYS
 from admission.quota.model.books import Books
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.groupings import BY_NAMESPACE
-from apis.garden.v1beta1.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import visible_quotas

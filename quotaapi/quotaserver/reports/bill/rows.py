@@ -11,8 +11,8 @@ from itertools import groupby
 from operator import attrgetter
 from typing import Final
 
-from apis.garden.v1beta1.amounts import decimal_text, rounded_parts
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import decimal_text, rounded_parts
+from apis.garden.v1beta1.common.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.values import Object

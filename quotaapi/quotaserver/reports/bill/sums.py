@@ -18,9 +18,9 @@ from admission.quota.history.bookings import negated
 from admission.quota.history.month_records import Run
 from admission.quota.model.books import Day
 from admission.quota.model.spending import added
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
 from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import IncludedAccount, included_accounts

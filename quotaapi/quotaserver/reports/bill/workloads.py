@@ -10,9 +10,9 @@ from datetime import date, timedelta
 from typing import Final
 
 from admission.quota.model.books import Day
-from apis.garden.v1beta1.bill import MAX_NAMED_ROWS, WORKLOAD_DAYS
-from apis.garden.v1beta1.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
-from apis.garden.v1beta1.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.bill import MAX_NAMED_ROWS, WORKLOAD_DAYS
+from apis.garden.v1beta1.reports.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.meta.types.units import ZERO, NanoHours
 from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.bill.query import BillQuery

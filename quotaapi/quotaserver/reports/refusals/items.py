@@ -4,9 +4,9 @@ import hashlib
 from datetime import date
 
 from admission.quota.history.refusal_records import RecordedCause, Tally
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.refusal_causes import BUDGET_SPENT
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object

@@ -10,9 +10,9 @@ from datetime import UTC, date, datetime, timedelta
 from typing import Final
 
 from admission.quota.history.refusal_records import Tally
-from apis.garden.v1beta1.common import Action
-from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
-from apis.garden.v1beta1.refusal import DEFAULT_DAYS, KEPT_DAYS
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
+from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (

@@ -2,10 +2,10 @@
 
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
-from apis.garden.v1beta1.groupings import BY_CLUSTER, BY_CREATOR, BY_OBJECT, BY_WORKLOAD, OBJECT_LABEL_PREFIX
-from apis.garden.v1beta1.quotaclaim import state_of
+from apis.garden.v1beta1.metering.quotaclaim import state_of
 from apis.garden.v1beta1.register import SHOOT
-from apis.garden.v1beta1.usagereport import revealed
+from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_CREATOR, BY_OBJECT, BY_WORKLOAD, OBJECT_LABEL_PREFIX
+from apis.garden.v1beta1.reports.usagereport import revealed
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject

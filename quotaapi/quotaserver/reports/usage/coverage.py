@@ -23,10 +23,10 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.groupings import BY_QUOTA
-from apis.garden.v1beta1.quota import MAX_DEPTH, PARENT_INDEX, QUOTA, Scope
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.quotas.quota import MAX_DEPTH, PARENT_INDEX, QUOTA, Scope
 from apis.garden.v1beta1.register import QUOTA_USAGE
-from apis.garden.v1beta1.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.ledger_indexes import selected_ledgers

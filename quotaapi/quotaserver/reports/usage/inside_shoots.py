@@ -18,8 +18,8 @@ from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.usage import Usage, add, decode
 from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.claim_owners import OWNER_INDEX, shoot_owner
-from apis.garden.v1beta1.metric_names import counts_as
+from apis.garden.v1beta1.common.metric_names import counts_as
+from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, shoot_owner
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts

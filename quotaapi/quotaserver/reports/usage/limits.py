@@ -13,8 +13,8 @@ from admission.quota.model.grants import granted_budget
 from admission.quota.model.spending import millis_of
 from admission.quota.model.usage import Usage, add, decode
 from admission.quota.model.views import QuotaView
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.common import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.fields import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339

@@ -12,11 +12,11 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.applied_quotas import AppliedQuotas, applied_spec
 from admission.quota.model.usage import add
 from apis.garden.storage_keys import idle_spending_prefix, resource_prefix
-from apis.garden.v1beta1.appliedquota import with_currency
-from apis.garden.v1beta1.common import enforced_condition
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.quotas.appliedquota import with_currency
 from apis.garden.v1beta1.register import QUOTA_USAGE
-from apis.garden.v1beta1.usagereport import revealed
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.reports.usagereport import revealed
 from apis.meta.storage.record import Record
 from apis.meta.types.units import Sums
 from apis.meta.values import Object

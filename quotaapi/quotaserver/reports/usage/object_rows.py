@@ -13,12 +13,12 @@ from functools import partial
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.model.usage import decode
 from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.claim_owners import CLUSTER_INDEX
-from apis.garden.v1beta1.common import EXPIRING
-from apis.garden.v1beta1.groupings import BY_CLUSTER, BY_OBJECT
-from apis.garden.v1beta1.quotaclaim import PENDING, QUOTA_CLAIM, RUNNING, evicting_quota
+from apis.garden.v1beta1.common.fields import EXPIRING
+from apis.garden.v1beta1.metering.claim_owners import CLUSTER_INDEX
+from apis.garden.v1beta1.metering.quotaclaim import PENDING, QUOTA_CLAIM, RUNNING, evicting_quota
 from apis.garden.v1beta1.register import BY_PLURAL, SHOOT
-from apis.garden.v1beta1.usagereport import OBJECT_FIELDS
+from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_OBJECT
+from apis.garden.v1beta1.reports.usagereport import OBJECT_FIELDS
 from apis.meta.storage.record import Record
 from apis.meta.types.units import Nanos
 from apis.meta.unstructured import text_at

@@ -13,9 +13,9 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from admission.quota.model.usage import Usage, add, pending_of, rate_of, without_adjustments
-from apis.garden.v1beta1.amounts import decimal_text
-from apis.garden.v1beta1.groupings import Groupings
-from apis.garden.v1beta1.metric_names import measured
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.metric_names import measured
+from apis.garden.v1beta1.reports.groupings import Groupings
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.parameters import (
     Position,

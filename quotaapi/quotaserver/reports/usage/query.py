@@ -1,11 +1,11 @@
-"""Parses the query parameters of a usage report (see `apis.garden.v1beta1.usagereport.PARAMETERS`)."""
+"""Parses the query parameters of a usage report (see `apis.garden.v1beta1.reports.usagereport.PARAMETERS`)."""
 
 from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
-from apis.garden.v1beta1.groupings import BY_NAMESPACE, Groupings
-from apis.garden.v1beta1.usagereport import OBJECT_FIELDS, is_group
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, Groupings
+from apis.garden.v1beta1.reports.usagereport import OBJECT_FIELDS, is_group
 from apis.meta.types.selectors import FieldSelector
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query

@@ -6,7 +6,7 @@ the rows. Pages aren't tied to a revision. Each shows the current state, startin
 
 from admission.enforcement.condition import unbilled_warnings
 from admission.enforcement.gaps import merged
-from apis.garden.v1beta1.groupings import BY_QUOTA, Groupings
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
 from quotaapi.quotaserver.reports.gaps import find_gaps, gap_warnings
 from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
 from quotaapi.quotaserver.reports.scope import ReportScope

@@ -6,7 +6,7 @@ from functools import partial
 import pytest
 import yaml
 
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from quotaapi.kube.errors import Forbidden, KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.kueue import API_VERSION, workloads_path

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock
 import pytest
 import yaml
 
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.eviction.evictor import Evictor

@@ -6,7 +6,7 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
+from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory.cache import Inventory

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import EMERGENCY_ANNOTATION
+from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION
 from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
 from tests.builders import a_pod

@@ -10,7 +10,7 @@ from admission.cluster_lookups import NamespacePhase
 from admission.plugins.binding_rights import BindingRights
 from admission.quota.model.views import binding_view_of
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.secretbindings import CROSS_SECRET_BINDING
+from apis.garden.v1beta1.gardener.secretbindings import CROSS_SECRET_BINDING
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from tests.builders import a_binding

@@ -9,8 +9,8 @@ from admission.plugins.lookups import MeteredClusters
 from admission.quota.model.division_sums import Share
 from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.quota import MAX_CHILDREN, QUOTA, parent_of
-from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
+from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, QUOTA, parent_of
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from tests.builders import a_quota, a_request

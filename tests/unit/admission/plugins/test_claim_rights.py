@@ -15,9 +15,9 @@ from admission.plugins.reference_manager import ReferenceManager
 from admission.plugins.resource_quota import ResourceQuota
 from admission.plugins.storage_limits import StorageLimits
 from apis.garden.storage_keys import resource_prefix
-from apis.garden.v1beta1.claim_increase import INCREASE
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.metering.claim_increase import INCREASE
 from apis.garden.v1beta1.register import QUOTA_CLAIM
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object

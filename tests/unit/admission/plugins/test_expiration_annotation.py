@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from admission.plugins.expiration_annotation import ExpirationAnnotation
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests.admission_examples import NOW, FakeLookups, a_quota, creating, shoot_with, updating

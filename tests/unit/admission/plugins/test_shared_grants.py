@@ -9,7 +9,7 @@ from admission.attributes import DeleteAttributes
 from admission.cluster_lookups import NamespacePhase
 from admission.plugins.shared_grants import SharedGrants
 from admission.quota.model.views import BindingView, QuotaView, quota_view
-from apis.garden.v1beta1.quotarequest import QUOTA_REQUEST
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.meta.user import UserInfo
 from tests.builders import a_quota, a_request
 from tests.status_errors import raises_status

@@ -12,7 +12,7 @@ from admission.enforcement.metering import Metering
 from admission.plugins.eviction_rights import EvictionRights
 from admission.plugins.when_spent_warnings import WhenSpentWarnings
 from admission.quota.model.views import QuotaView, quota_view
-from apis.garden.v1beta1.quota import QUOTA, parent_of
+from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
 from apis.meta.errors import StatusError
 from apis.meta.patch.patches import merge
 from apis.meta.user import UserInfo

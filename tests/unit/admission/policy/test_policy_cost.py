@@ -18,8 +18,8 @@ from admission.policy.expression import (
 )
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import VALIDATING_WEBHOOKS
+from apis.garden.v1beta1.gardener.workers import MAX_WORKERS
 from apis.garden.v1beta1.register import RESOURCES
-from apis.garden.v1beta1.workers import MAX_WORKERS
 from apis.group import GROUP
 from apis.meta.encoding.codec import encode
 from apis.meta.errors import StatusError

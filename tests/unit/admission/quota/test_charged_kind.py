@@ -8,7 +8,7 @@ from admission.quota.charged_kind import Cost
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.shootlimitrange import SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.gardener.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import Header
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object

@@ -3,7 +3,7 @@ import pytest
 from admission.shoots.prices.charges import requests_and_limits
 from admission.shoots.prices.metric_evaluators import EVALUATORS, UNCHARGED
 from admission.shoots.prices.pricing import TypesNotOffered
-from apis.garden.v1beta1.metric_names import METRICS
+from apis.garden.v1beta1.common.metric_names import METRICS
 from apis.meta.values import Object
 from tests.admission_examples import a_profile, a_worker, charge_by, record_of, shoot_with
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
-from apis.garden.v1beta1.metric_names import canonical_metric, format_of
+from apis.garden.v1beta1.common.metric_names import canonical_metric, format_of
 from apis.meta.encoding.yaml_scalars import resolve
 from apis.meta.schema.near_misses import meaning
 from apis.meta.types.names import label_key

@@ -7,8 +7,8 @@ from unittest.mock import patch
 
 import pytest
 
-from apis.garden.v1beta1.common import NO_LIMITS, QUOTA_ONLY_WARNS
-from apis.garden.v1beta1.meter_status import EARLIER_WRITES, EMERGENCY_ANNOTATION, NO_HEARTBEAT
+from apis.garden.v1beta1.common.fields import NO_LIMITS, QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.metering.meter_status import EARLIER_WRITES, EMERGENCY_ANNOTATION, NO_HEARTBEAT
 from apis.meta.values import Object
 from quotaapi.__main__ import main
 from quotaapi.cli.doctor import command

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.garden.v1beta1.meter_status import MAX_EXCLUDED
+from apis.garden.v1beta1.metering.meter_status import MAX_EXCLUDED
 from quotaapi.cli.meter.flags import parse
 from tests.facts import mentions
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apis.garden.v1beta1.common import METER_ONLY_WARNS, QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.common.fields import METER_ONLY_WARNS, QUOTA_ONLY_WARNS
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.web.models.attention import (

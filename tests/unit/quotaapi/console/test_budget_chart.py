@@ -6,8 +6,8 @@ from typing import cast
 from hypothesis import given
 from hypothesis import strategies as st
 
-from apis.garden.v1beta1.budget_use import BudgetUse
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quotas.budget_use import BudgetUse
+from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import NanoHours, Nanos

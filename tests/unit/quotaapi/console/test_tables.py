@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.garden.v1beta1.amounts import PlainUnit
+from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.meta.types.quantity import nanos_of
 from quotaapi.console.web.models.paging import PAGE_SIZE
 from quotaapi.console.web.models.tables import Cell, Table, TableColumn, table

@@ -8,7 +8,7 @@ from apis.garden.storage_keys import (
     IDLE_SPENDING,
     object_key,
 )
-from apis.garden.v1beta1.quota import ready_condition
+from apis.garden.v1beta1.quotas.quota import ready_condition
 from apis.meta.values import Object
 from quotaapi.controllers.quotas.namespace_selection import namespace_selection
 from tests.builders import a_quota, a_shoot

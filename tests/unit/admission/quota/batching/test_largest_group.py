@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.shoots.largest_group import search
-from apis.garden.v1beta1.workers import MAX_MACHINES
+from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 
 NUMBERS = st.integers(0, 50) | st.integers(0, MAX_MACHINES)
 

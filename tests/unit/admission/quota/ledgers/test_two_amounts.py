@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from admission.quota.model.spending import HOUR
 from admission.quota.model.usage import add, adjustments, rate_of, without_adjustments
-from apis.garden.v1beta1.quotaclaim import QUOTA_CLAIM, state_of
-from apis.garden.v1beta1.refusal_causes import TooFastForBudget, refusal_message
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, state_of
+from apis.garden.v1beta1.quotas.refusal_causes import TooFastForBudget, refusal_message
 from apis.meta.types.quantity import NANOS, nano_hours_of
 from apis.meta.types.units import Nanos, spent_during
 from apis.meta.values import Object

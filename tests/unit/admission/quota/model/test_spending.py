@@ -13,8 +13,8 @@ from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
 from admission.quota.write_rules.repair_change import LedgerRepair
 from apis.garden.storage_keys import idle_spending_key
-from apis.garden.v1beta1.period import Period
-from apis.garden.v1beta1.refusal_causes import ExhaustedBudget
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS, nano_hours_of
 from apis.meta.types.units import NanoHours, Nanos, spent_during, to_nano_millis

@@ -9,7 +9,7 @@ from admission.quota.model.charge_targets import usage_key
 from admission.quota.model.selection import MAX_QUOTAS
 from admission.quota.model.spending import HOUR, millis_of, spending_of
 from apis.garden.storage_keys import idle_spending_key, object_key
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.errors import StatusError
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object

@@ -3,7 +3,7 @@
 import pytest
 
 from admission.quota.write_rules.metric_bounds import MAX_PER_NAMESPACE, MAX_PER_QUOTA
-from apis.garden.v1beta1.quotaclaim_fields import MAX_CLAIMED_METRICS
+from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.values import Object
 from tests.builders import a_binding, a_claim, a_quota
 from tests.fakes.quota_simulator import QuotaSimulator

@@ -8,7 +8,7 @@ from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
 from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
 from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object

@@ -3,7 +3,7 @@
 import pytest
 
 from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from tests import builders
 from tests.builders import a_shoot

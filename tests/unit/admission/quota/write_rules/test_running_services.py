@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 
 from admission.quota.write_rules.change import ObjectChange
-from apis.garden.v1beta1.claim_increase import FOR_SERVICE, INCREASE
-from apis.garden.v1beta1.quota_warnings import quota_warnings
+from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE, INCREASE
+from apis.garden.v1beta1.quotas.quota_warnings import quota_warnings
 from apis.meta.values import Object
 from tests.builders import a_claim, a_quota
 from tests.facts import mentions

@@ -4,7 +4,7 @@ from admission.quota.model.books import Books, Day
 from admission.quota.model.spending import Spending, added
 from admission.quota.model.usage import left_of
 from admission.quota.model.views import QuotaBudget
-from apis.garden.v1beta1.period import Period
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.types.quantity import NANOS, nano_hours_of
 from apis.meta.types.units import ZERO, spent_during, to_nano_hours, to_nano_millis
 

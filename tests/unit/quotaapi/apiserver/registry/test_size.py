@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from apis.garden.v1beta1.gardener.shoot import MAX_CONTENT_BYTES
 from apis.garden.v1beta1.register import SHOOT
-from apis.garden.v1beta1.shoot import MAX_CONTENT_BYTES
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Put

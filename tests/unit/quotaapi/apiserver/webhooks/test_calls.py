@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from admission.attributes import CreateAttributes
 from admission.policy.expression import Runtime
 from admission.policy.registration.configuration_source import MUTATING_WEBHOOKS, Changed
-from apis.garden.v1beta1.shoot import SHOOT
+from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.group import GROUP
 from apis.meta import trace
 from apis.meta.encoding import codec

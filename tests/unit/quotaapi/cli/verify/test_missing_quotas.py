@@ -3,7 +3,7 @@
 import pytest
 
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from quotaapi.cli.verify.verifier import Verifier
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.fakes.quota_simulator import QuotaSimulator

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apis.garden.v1beta1.quotadecision import status_of
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.quotas.quotadecision import status_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.controllers.events.due_events import RECENT, expiration_notice, limit_event, request_event

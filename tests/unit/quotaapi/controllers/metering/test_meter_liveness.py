@@ -13,9 +13,9 @@ from admission.enforcement.condition import judge
 from admission.enforcement.heartbeats import Progress, Sender
 from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS
-from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS
-from apis.garden.v1beta1.meter_status import ready_condition
-from apis.garden.v1beta1.meteredcluster import entries_of
+from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS
+from apis.garden.v1beta1.metering.meter_status import ready_condition
+from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import NoSpace, Unavailable
 from apis.meta.types.times import format_rfc3339

@@ -8,7 +8,7 @@ import pytest
 
 from admission.quota.write_rules.quota_change import REFRESHED_USAGES
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.shoot import EXPIRATION, SPENT_BUDGETS
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION, SPENT_BUDGETS
 from apis.meta.errors import StatusError
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object

@@ -13,7 +13,7 @@ from apis.garden.storage_keys import (
     NAMESPACE_LEDGERS,
     namespace_ledger_key,
 )
-from apis.garden.v1beta1.secretbindings import ALLOW_MISSING
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta import errors
 from apis.meta.storage.transaction import Committed, Transaction
 from tests.builders import a_binding, a_quota, a_request, a_shoot

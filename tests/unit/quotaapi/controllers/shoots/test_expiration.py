@@ -8,8 +8,8 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.garden.v1beta1.register import SHOOT
-from apis.garden.v1beta1.shoot import EXPIRATION
 from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import InconsistentRecord

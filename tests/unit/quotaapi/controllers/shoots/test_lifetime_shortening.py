@@ -10,7 +10,7 @@ import pytest
 
 from admission.attributes import Attributes
 from apis.garden.storage_keys import PENDING_LIFETIMES
-from apis.garden.v1beta1.shoot import CREATION_TIME, EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import TooLarge
 from apis.meta.values import Object

@@ -8,8 +8,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.meter_pricing.keys import ObjectKey
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS, is_extended_resource
+from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS, is_extended_resource
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.values import Object
 from quotaapi.meter.claims.rule import maximum
 from quotaapi.meter.pricing.pricer import Pricer

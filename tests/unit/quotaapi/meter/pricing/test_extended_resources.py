@@ -3,8 +3,8 @@
 import pytest
 
 from admission.plugins.meter_expressions import free_gpus
-from apis.garden.v1beta1.meter import RESOURCE_CLAIMS
-from apis.garden.v1beta1.metric_names import DEVICES_OF_CLASS
+from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from tests.builders import a_meter, a_pod, a_shoot

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from apis.garden.v1beta1.meteredcluster import entries_of
+from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.status import cluster_status
 from quotaapi.meter.status.cluster_status import ClusterStatus

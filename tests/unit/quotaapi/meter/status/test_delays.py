@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from apis.garden.v1beta1.heartbeat import ALL_NAMESPACES, MAX_DELAYED
+from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, MAX_DELAYED
 from quotaapi.kube.keys import Key
 from quotaapi.meter.status.delays import find_delays
 

@@ -6,9 +6,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from apis.garden.v1beta1.heartbeat import INTERVAL_SECONDS
-from apis.garden.v1beta1.meter_status import MAX_UNCOUNTED, is_partly_ready
-from apis.garden.v1beta1.meteredcluster import MAX_CONTENT_BYTES
+from apis.garden.v1beta1.metering.heartbeat import INTERVAL_SECONDS
+from apis.garden.v1beta1.metering.meter_status import MAX_UNCOUNTED, is_partly_ready
+from apis.garden.v1beta1.metering.meteredcluster import MAX_CONTENT_BYTES
 from apis.meta.encoding.codec import encode
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key

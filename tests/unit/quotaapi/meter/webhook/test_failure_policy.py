@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from apis.garden.v1beta1.meter import FAILURE_POLICY_LABEL, IGNORE
+from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.webhook.failure_policy import OutageDetector, open_namespaces

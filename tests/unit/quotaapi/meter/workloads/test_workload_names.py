@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from apis.garden.v1beta1.meter import METER
-from apis.garden.v1beta1.quotaclaim_fields import MAX_LABELS
+from apis.garden.v1beta1.metering.meter import METER
+from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
 from quotaapi.meter.workloads.attribution import FRAMEWORKS, Attribution, attribution_of, owning_pod_key
 from quotaapi.meter.workloads.slow_start import workload_of
 from tests.builders import a_meter

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from apis.garden.v1beta1.appliedquota import APPLIED_QUOTA
+from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.storage.record import NO_HEADER

@@ -7,8 +7,8 @@ import pytest
 import pytest_asyncio
 import yaml
 
+from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.garden.v1beta1.register import BY_KIND
-from apis.garden.v1beta1.workers import MAX_MACHINES
 from apis.meta.encoding.codec import Decoded, decode_json, encode
 from apis.meta.errors import StatusError
 from apis.meta.values import Object

@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from apis.garden.v1beta1.correction import CORRECTION
+from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
 from apis.meta.values import Object

@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from apis.garden.storage_keys import REFUSALS, refusals_key
-from apis.garden.v1beta1.refusal import KEPT_DAYS, MAX_WORKLOAD_ROWS, REFUSAL
+from apis.garden.v1beta1.reports.refusal import KEPT_DAYS, MAX_WORKLOAD_ROWS, REFUSAL
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import OutcomeUnknown, Unavailable

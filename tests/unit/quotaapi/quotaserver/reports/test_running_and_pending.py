@@ -7,9 +7,9 @@ import pytest
 import pytest_asyncio
 
 from admission.quota.model.usage import decode
-from apis.garden.v1beta1.groupings import Groupings
-from apis.garden.v1beta1.metric_names import measured
-from apis.garden.v1beta1.usagereport import USAGE_REPORT
+from apis.garden.v1beta1.common.metric_names import measured
+from apis.garden.v1beta1.reports.groupings import Groupings
+from apis.garden.v1beta1.reports.usagereport import USAGE_REPORT
 from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.record import Record
 from apis.meta.table import cells

@@ -8,7 +8,7 @@ import pytest
 import pytest_asyncio
 
 from admission.quota.model.charge_targets import usage_name
-from apis.garden.v1beta1.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.usage import page as usage_page

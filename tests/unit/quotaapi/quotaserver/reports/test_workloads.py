@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from apis.garden.storage_keys import WORKLOADS
-from apis.garden.v1beta1.bill import WORKLOAD_DAYS, WORKLOADS_PER_DAY
+from apis.garden.v1beta1.reports.bill import WORKLOAD_DAYS, WORKLOADS_PER_DAY
 from apis.meta.storage.transaction import OutcomeUnknown, Unavailable
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions

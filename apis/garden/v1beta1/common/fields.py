@@ -1,0 +1,275 @@
+"""Definitions that several kinds in this API group share: references, metrics, conditions, columns and the
+finalizer.
+"""
+
+from collections.abc import Collection, Iterator, Mapping
+from difflib import get_close_matches
+from enum import StrEnum
+from typing import Any
+
+from apis.garden.v1beta1.common.amounts import money_text, parsed_nanos, readable
+from apis.garden.v1beta1.common.metric_names import COST, MAX_NAME_LENGTH, SUPPORTED, canonical_metric
+from apis.group import GROUP
+from apis.meta import field_errors
+from apis.meta.field_errors import FieldError
+from apis.meta.resource import Column
+from apis.meta.schema.common_fields import namespace_name, object_name
+from apis.meta.schema.structural import (
+    MapOf,
+    QuantityText,
+    String,
+    Struct,
+)
+from apis.meta.unstructured import at, find_condition, text_at
+from apis.meta.values import Object, ReadOnlyObject
+
+MAX_METRICS = 256
+"""The maximum number of metrics in one quota or limit.
+
+It is large enough to give every volume class its own metric, and small enough that adding up usage stays
+fast.
+"""
+
+
+# References
+
+
+def quota_reference(doc: str, *, immutable: bool = True) -> Struct:
+    """Returns the schema of a reference to a quota, such as `spec.quotaRef`."""
+    return Struct(
+        doc=doc,
+        fields={
+            "namespace": namespace_name("The namespace of the quota."),
+            "name": object_name("The name of the quota."),
+        },
+        required=("namespace", "name"),
+        immutable=immutable,
+    )
+
+
+def quota_of(obj: ReadOnlyObject) -> tuple[str, str]:
+    """Returns the (namespace, name) of the quota that an object's `spec.quotaRef` refers to."""
+    ref = ("spec", "quotaRef")
+    return text_at(obj, *ref, "namespace"), text_at(obj, *ref, "name")
+
+
+def reference_namespace(reference: object, namespace: str) -> None:
+    """Sets a reference's namespace to `namespace` if it is empty. The reference is modified in place."""
+    if type(reference) is dict and namespace and reference.get("namespace") in (None, ""):
+        reference["namespace"] = namespace
+
+
+# Metrics
+
+
+def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) -> MapOf:
+    """Returns the schema of a map from metric names to quantities."""
+    value = QuantityText(
+        minimum=minimum,
+        doc="The amount of the metric.",
+        instead_of_null="null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited",
+    )
+    return MapOf(doc=doc, values=value, max_properties=most)
+
+
+def metric_name_errors(
+    path: str, metrics: Mapping[str, Any], known: tuple[str, ...] | None = None
+) -> Iterator[FieldError]:
+    """Yields an error for each unknown or duplicate metric.
+
+    A metric is a duplicate if both its name and its alias are listed.
+
+    Pass `known` to accept only the metric names in that list. In these names, `<class>` stands for
+    any volume class.
+    """
+    first: dict[str, str] = {}
+    for name, value in metrics.items():
+        canonical = canonical_metric(name)
+        if len(name) > MAX_NAME_LENGTH:
+            detail = f"the name of a metric must be no more than {MAX_NAME_LENGTH} characters"
+            yield field_errors.invalid(path, f"{name[:MAX_NAME_LENGTH]}...", detail)
+        elif canonical is None or (known is not None and not is_known(name, known)):
+            yield _unknown_metric(f"{path}[{name}]", name, known)
+        elif canonical in first:
+            detail = f"is the same metric as {first[canonical]}: specify only one of them"
+            yield field_errors.invalid(f"{path}[{name}]", value, detail)
+        else:
+            first[canonical] = name
+
+
+def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> FieldError:
+    """Returns the validation error for an unknown metric.
+
+    `known` lists the accepted metrics, and the error shows that list. If `known` is None, all valid metrics
+    are accepted. There are too many of those to show, so the error gives a hint instead.
+    """
+    if known is None:
+        hint = (
+            "use a ResourceQuota name such as requests.cpu, or a domain-qualified name; see "
+            "`kubectl explain squota.spec.metrics`"
+        )
+        if near := get_close_matches(name.lower(), SUPPORTED, n=1, cutoff=0.8):
+            hint = f'did you mean "{near[0]}"?'
+        error = field_errors.not_supported(path, name, ())
+        return FieldError(error.type, path, f"{error.message}: {hint}")
+    return field_errors.not_supported(path, name, known)
+
+
+def is_known(name: str, known: tuple[str, ...]) -> bool:
+    """Reports whether `name` is in `known`, where `<class>` stands for any volume class."""
+    return name in known or f"{name.partition('.')[0]}.<class>" in known
+
+
+# Conditions
+
+NEAR_LIMIT = "NearLimit"
+"""The type of the condition that reports whether a Quota or QuotaUsage has reached `warnAtPercent`.
+
+Only the server sets it. Its reason is `BelowThreshold`, `NearLimit` or `Exhausted`. The same three values are
+used for the state of a budget.
+"""
+
+BELOW_THRESHOLD = "BelowThreshold"
+EXHAUSTED = "Exhausted"
+
+
+# Columns
+
+
+QUOTA_COLUMN = Column(
+    "Quota",
+    lambda obj, _header: "/".join(quota_of(obj)),
+    description="Namespace and name of the quota.",
+)
+
+ENFORCED = "Enforced"
+"""The condition that reports whether a quota with a selector really refuses excess usage. Only the server sets it."""
+
+CANNOT_EVICT = "CannotEvict"
+"""A reason for the `Enforced` condition. It means that the meter lacks permission to evict running pods. New
+pods are still refused as usual.
+"""
+
+METER_ONLY_WARNS = "OnlyWarns"
+QUOTA_ONLY_WARNS = "QuotaOnlyWarns"
+"""The reason in the `Enforced` condition of a quota with `action: Warn`."""
+
+NO_LIMITS = "NoLimits"
+"""The reason for `Enforced: False` on a quota that only tracks usage. This is intentional, so it causes no warning."""
+
+
+def enforced_condition(obj: ReadOnlyObject | None) -> Object | None:
+    """Returns the condition `Enforced` of a Quota or AppliedQuota, or None if it has none."""
+    return find_condition(at(obj, "status"), ENFORCED)
+
+
+ENFORCED_COLUMN = Column(
+    ENFORCED,
+    lambda obj, _header: at(enforced_condition(obj), "status"),
+    description="Whether requests that exceed the limits are refused.",
+)
+
+ENFORCED_REASON_COLUMN = Column(
+    "Reason",
+    lambda obj, _header: at(enforced_condition(obj), "reason"),
+    priority=1,
+    description="Why the quota is or isn't enforced.",
+)
+
+STATUS = Column(
+    "Status",
+    lambda obj, _header: "Terminating" if "deletionTimestamp" in obj["metadata"] else "Active",
+    description="Active, or Terminating if the object has been deleted but is still in use.",
+)
+
+
+def some_names(names: Collection[str], most: int = 10) -> str:
+    """Formats names as a sorted, comma-separated list. A list of more than `most` names is cut off with "and
+    N more".
+    """
+    more = len(names) - most
+    return ", ".join(sorted(names)[:most]) + (f" and {more} more" if more > 0 else "")
+
+
+def amounts_text(amounts: Mapping[str, Any], currency: str = "") -> str:
+    """Formats amounts, sorted by name: `cost: 1.50 EUR/h, cpu: 18, memory: 72Gi`."""
+    return ", ".join(f"{name}: {amount_text(name, amounts[name], currency)}" for name in sorted(amounts))
+
+
+def usage_text(used: Mapping[str, Any] | None, hard: Mapping[str, Any], currency: str = "") -> str:
+    """Formats usage and limits, sorted by name: `cost: 1.50/4.00 EUR/h, cpu: 18/20`.
+
+    Pass None for `used` if there is no single number for the usage. A dash is then shown instead.
+    """
+
+    def usage(name: str) -> str:
+        return "-" if used is None else amount_text(name, used.get(name, "0"))
+
+    return ", ".join(f"{name}: {usage(name)}/{amount_text(name, hard[name], currency)}" for name in sorted(hard))
+
+
+def amount_text(metric: str, amount: str, currency: str = "") -> str:
+    """Formats an amount of current usage for display. The `cost` metric is shown as money per hour."""
+    if metric == COST and (nanos := parsed_nanos(amount)) is not None:
+        return money_text(nanos, currency, per_hour=True)
+    return readable(metric, amount)
+
+
+IN_USE = f"quota.{GROUP}/in-use"
+"""The finalizer on a quota or binding that was deleted while it was still in use."""
+
+PROTECTED = "protected"
+"""The name of the index that finds the objects for which `is_protected` is true."""
+
+
+def is_protected(obj: Object) -> bool:
+    """Returns whether a quota or secret binding is being deleted, but still has the `IN_USE` finalizer.
+
+    That finalizer keeps the object for as long as it is in use.
+    """
+    metadata = obj["metadata"]
+    return "deletionTimestamp" in metadata and IN_USE in metadata.get("finalizers", ())
+
+
+EXPIRING = "expiring"
+"""The name of the index that finds Shoots and claims with an expiration time. They are all indexed under this
+same string.
+"""
+
+
+def protection_index(obj: Object) -> tuple[str, ...]:
+    return (IN_USE,) if is_protected(obj) else ()
+
+
+class Action(StrEnum):
+    """The values of a quota's `spec.action`."""
+
+    DENY = "Deny"
+    WARN = "Warn"
+
+
+ACTION = String(
+    doc="What happens to an API request that exceeds this quota's limits or its spent budget. "
+    "`Deny`, the default, refuses it. `Warn` admits it with a warning, and disables the budget's "
+    "`whenSpent`. Usage and spending are counted either way, and all other quotas, including the "
+    "parent, still apply.",
+    enum=tuple(action.value for action in Action),
+)
+
+
+def action_of(quota: ReadOnlyObject) -> Action:
+    """Returns the `spec.action` of a Quota or an AppliedQuota. The default is `Deny`."""
+    return Action(text_at(quota, "spec", "action") or Action.DENY)
+
+
+def is_denying(quota: ReadOnlyObject) -> bool:
+    """Reports whether a quota's action is `Deny`. Unlike `action_of`, it accepts the values of a newer server."""
+    return text_at(quota, "spec", "action") in ("", Action.DENY)
+
+
+ACTION_COLUMN = Column(
+    "Action",
+    lambda obj, _header: action_of(obj).value,
+    priority=1,
+    description="Whether an API request that exceeds the quota is refused or only gets a warning.",
+)

@@ -1,0 +1,245 @@
+"""The three kinds of secret binding, which come from Gardener.
+
+A binding refers to a secret, which holds the credentials of a cloud provider account. It also lists quotas. These
+quotas apply to the Shoots and claims that use the binding.
+
+A PrivateSecretBinding refers to a secret in its own namespace. A CrossSecretBinding refers to a secret in
+another namespace. A SecretBinding can do either.
+
+If the secret is in another namespace, the binding's quotas must be in that namespace too. This keeps the
+quotas under the control of the secret's owner.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+
+from apis.garden.v1beta1.common.fields import (
+    IN_USE,
+    PROTECTED,
+    STATUS,
+    protection_index,
+    reference_namespace,
+)
+from apis.group import GARDEN_V1BETA1, GROUP
+from apis.meta import field_errors
+from apis.meta.columns import AGE
+from apis.meta.field_errors import FieldError, bounded
+from apis.meta.resource import Column, Resource, Writers
+from apis.meta.schema.common_fields import namespace_name, object_name
+from apis.meta.schema.schema import Schema
+from apis.meta.schema.structural import ListOf, Struct
+from apis.meta.storage.record import Header
+from apis.meta.unstructured import list_at, own_namespace, text_at
+from apis.meta.values import Object
+
+MAX_QUOTAS = 16
+"""The maximum length of a binding's `quotas` list.
+
+A valid binding has at most one quota per scope. This limit just keeps that check cheap for a very long list.
+"""
+
+ALLOW_MISSING = f"quota.{GROUP}/allow-missing-references"
+"""The annotation that allows a binding to be created before its secret and its quotas exist."""
+
+_Rules = Callable[[Object, Object | None], Iterator[FieldError]]
+
+
+def secret_of(binding: Object) -> tuple[str, str]:
+    """Returns the (namespace, name) of the secret that a binding refers to."""
+    namespace = text_at(binding, "secretRef", "namespace") or own_namespace(binding)
+    return namespace, text_at(binding, "secretRef", "name")
+
+
+def quotas_of(binding: Object) -> list[tuple[str, str]]:
+    """Returns the (namespace, name) of each quota that a binding refers to, in the order in which they are listed."""
+    own = own_namespace(binding)
+    return [
+        (text_at(reference, "namespace") or own, text_at(reference, "name")) for reference in list_at(binding, "quotas")
+    ]
+
+
+def allows_missing(binding: Object | None) -> bool:
+    """Returns whether a binding has the annotation that allows it to refer to a missing secret or missing quotas."""
+    return text_at(binding, "metadata", "annotations", ALLOW_MISSING) == "true"
+
+
+def missing_reference(path: str, kind: str, namespace: str, name: str) -> FieldError:
+    """Returns the error for a binding that refers to a missing object."""
+    why = f"there is no {kind} of this name in namespace {field_errors.go_quote(namespace)}"
+    way_out = f'create it first, or annotate the binding with {ALLOW_MISSING}: "true"'
+    return field_errors.not_found(path, name, f"{why}; {way_out}")
+
+
+def missing_warning(path: str, kind: str, namespace: str, name: str) -> str:
+    """Returns the warning for a binding that refers to a missing object.
+
+    If the binding has the `ALLOW_MISSING` annotation, it gets this warning instead of
+    the `missing_reference` error.
+    """
+    return (
+        f"{path}: the {kind} {namespace}/{name} does not exist; until it is created, everything "
+        "that uses this binding is refused"
+    )
+
+
+def _default_namespaces(obj: Object) -> None:
+    own = own_namespace(obj)
+    for reference in list_at(obj, "quotas"):
+        reference_namespace(reference, own)
+
+
+def _default_all_namespaces(obj: Object) -> None:
+    reference_namespace(obj.get("secretRef"), own_namespace(obj))
+    _default_namespaces(obj)
+
+
+def _repeated_quotas(new: Object) -> Iterator[FieldError]:
+    seen = set()
+    for index, (namespace, name) in enumerate(quotas_of(new)):
+        if name and (namespace, name) in seen:
+            reference = {"namespace": namespace, "name": name}
+            yield field_errors.duplicate(f"quotas[{index}]", reference)
+        seen.add((namespace, name))
+
+
+def _private_rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
+    return _repeated_quotas(new)
+
+
+def _cross_rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
+    lender = secret_of(new)[0]
+    detail = f"must be the namespace of the secret ({lender})"
+    for index, (namespace, _name) in enumerate(quotas_of(new)):
+        if namespace and lender and namespace != lender:
+            yield field_errors.invalid(f"quotas[{index}].namespace", namespace, detail)
+    yield from _repeated_quotas(new)
+
+
+def _either_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
+    private = secret_of(new)[0] == own_namespace(new)
+    return _private_rules(new, old) if private else _cross_rules(new, old)
+
+
+def _secret_cell(obj: Object, _header: Header) -> object:
+    namespace, name = secret_of(obj)
+    return name if namespace == own_namespace(obj) else f"{namespace}/{name}"
+
+
+def _quotas_cell(obj: Object, _header: Header) -> object:
+    own = own_namespace(obj)
+    named = (name if space == own else f"{space}/{name}" for space, name in quotas_of(obj))
+    return ", ".join(named)
+
+
+def _quota_keys(obj: Object) -> tuple[str, ...]:
+    return tuple(f"{namespace}/{name}" for namespace, name in quotas_of(obj))
+
+
+def _secret_keys(obj: Object) -> tuple[str, ...]:
+    return ("/".join(secret_of(obj)),)
+
+
+def _schema(doc: str, secret: Struct) -> Schema:
+    quota = Struct(
+        doc="A reference to a quota.",
+        fields={
+            "namespace": namespace_name("The namespace of the quota. Defaults to the binding's namespace."),
+            "name": object_name("The name of the quota."),
+        },
+        required=("name",),
+    )
+    quotas = ListOf(
+        doc="The quotas that apply to the Shoots and claims that use this binding. You can list "
+        "at most one quota of each scope. To remove a quota, or to delete the binding, you need "
+        "permission to update that quota.",
+        items=quota,
+        max_items=MAX_QUOTAS,
+    )
+    return Schema(Struct(doc=doc, fields={"secretRef": secret, "quotas": quotas}, required=("secretRef",)))
+
+
+_NAME = object_name("The name of the secret.")
+_LOCAL_SECRET = Struct(
+    doc="The secret with the credentials of the cloud-provider account, in the binding's namespace.",
+    fields={"name": _NAME},
+    required=("name",),
+    immutable=True,
+)
+_ANY_SECRET = Struct(
+    doc="The secret with the credentials of the cloud-provider account.",
+    fields={
+        "namespace": namespace_name("The namespace of the secret. Defaults to the binding's namespace."),
+        "name": _NAME,
+    },
+    required=("name",),
+    immutable=True,
+)
+
+
+def _binding(
+    kind: str,
+    *,
+    short_name: str,
+    schema: Schema,
+    defaults: Callable[[Object], None],
+    rules: _Rules,
+    writers: Writers = "operator",
+) -> Resource:
+    return Resource(
+        GARDEN_V1BETA1,
+        kind=kind,
+        plural=f"{kind.lower()}s",
+        singular=kind.lower(),
+        short_names=(short_name,),
+        schema=schema,
+        columns=(
+            Column("Secret", _secret_cell, description="The secret of the cloud-provider account."),
+            Column(
+                "Quotas",
+                _quotas_cell,
+                description="The quotas that apply to the binding's Shoots and claims.",
+            ),
+            STATUS,
+            AGE,
+        ),
+        max_bytes=256 * 1024,
+        writers=writers,
+        in_use_finalizer=IN_USE,
+        defaults=defaults,
+        rules=bounded(rules),
+        indexes={"quota": _quota_keys, "secret": _secret_keys, PROTECTED: protection_index},
+    )
+
+
+PRIVATE_SECRET_BINDING = _binding(
+    "PrivateSecretBinding",
+    short_name="psb",
+    schema=_schema("Attaches quotas to a cloud provider secret in the same namespace.", _LOCAL_SECRET),
+    defaults=_default_namespaces,
+    rules=_private_rules,
+    # A namespace's admins own its secrets, so they may write this kind. The other kinds can bind another
+    # namespace's secret, which is for that secret's owner to decide.
+    writers="admin",
+)
+
+CROSS_SECRET_BINDING = _binding(
+    "CrossSecretBinding",
+    short_name="csb",
+    schema=_schema("Attaches quotas to a cloud provider secret in another namespace.", _ANY_SECRET),
+    defaults=_default_all_namespaces,
+    rules=_cross_rules,
+)
+
+SECRET_BINDING = _binding(
+    "SecretBinding",
+    short_name="sb",
+    schema=_schema(
+        "Attaches quotas to a cloud provider secret in the same namespace or in another one.",
+        _ANY_SECRET,
+    ),
+    defaults=_default_all_namespaces,
+    rules=_either_rules,
+)
+
+BINDING_PLURALS: Mapping[str, str] = {
+    resource.kind: resource.plural for resource in (PRIVATE_SECRET_BINDING, CROSS_SECRET_BINDING, SECRET_BINDING)
+}

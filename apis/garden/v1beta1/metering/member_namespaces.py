@@ -1,0 +1,53 @@
+"""The field `status.namespaces` of a MeteredCluster, in which a member reports what the hub can't see for itself."""
+
+from enum import StrEnum
+from typing import Final
+
+from apis.garden.v1beta1.common.fields import quota_reference
+from apis.meta.schema.common_fields import namespace_name
+from apis.meta.schema.structural import ListOf, String, Struct
+from apis.meta.unstructured import at, find_condition
+from apis.meta.values import Object
+
+NAMESPACES_MATCH: Final = "NamespacesMatch"
+"""The type of the condition that is False while the field lists a mistake."""
+
+MAX_LISTED: Final = 200
+
+
+class NamespaceReason(StrEnum):
+    """Why a namespace is listed. If there are too many, the reasons that come first here are kept."""
+
+    LABELS_DIFFER = "LabelsDiffer"
+    MISSING = "MissingOnHub"
+    TERMINATING = "TerminatingOnHub"
+    FAILS_OPEN = "FailsOpen"
+    NOT_METERED = "NotMetered"
+
+
+MEMBER_NAMESPACES: Final = ListOf(
+    doc=f"Up to {MAX_LISTED} findings about the namespaces of a member. The condition `{NAMESPACES_MATCH}` sums up "
+    "those that are mistakes.",
+    items=Struct(
+        doc="A namespace whose quotas don't apply as the hub's namespace suggests.",
+        fields={
+            "name": namespace_name("The name of the namespace in the member."),
+            "chargedTo": String(doc="The namespace on the hub that it is charged to.", max_length=63),
+            "reason": String(
+                doc="`MissingOnHub` and `TerminatingOnHub` describe the hub's namespace, and mean that new objects are "
+                "refused. `LabelsDiffer` means that a quota would select the hub's namespace if that had the member's "
+                "labels. `NotMetered` means that a Meter selects the namespace only on the hub. `FailsOpen` is no "
+                "mistake: the namespace's objects are admitted during an outage.",
+                max_length=63,
+            ),
+            "quotaRef": quota_reference("For `LabelsDiffer`, the quota that doesn't apply.", immutable=False),
+        },
+        required=("name", "chargedTo", "reason"),
+    ),
+    max_items=MAX_LISTED,
+)
+
+
+def namespaces_condition(cluster: object) -> Object:
+    """Returns a MeteredCluster's condition `NamespacesMatch`, which is empty unless the cluster is a member."""
+    return find_condition(at(cluster, "status"), NAMESPACES_MATCH) or {}

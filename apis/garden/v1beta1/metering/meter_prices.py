@@ -1,0 +1,205 @@
+"""The schema and validation of a Meter's `spec.prices`. `admission.meter_pricing.price_list` uses them to
+compute costs.
+"""
+
+from collections.abc import Iterator, Mapping
+from fractions import Fraction
+from typing import Final, NamedTuple
+
+from apis.garden.v1beta1.common.amounts import is_size, parsed_nanos
+from apis.garden.v1beta1.common.label_selector import label_errors
+from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.common.price_confirmation import CONFIRMATION_DOC, confirmation_errors, is_steep
+from apis.meta import field_errors
+from apis.meta.field_errors import FieldError
+from apis.meta.schema.common_fields import object_name
+from apis.meta.schema.structural import ListOf, MapOf, QuantityText, String, Struct
+from apis.meta.types.quantity import NANOS, coerce
+from apis.meta.types.units import Nanos
+from apis.meta.unstructured import at, dict_at, list_at, text_at
+from apis.meta.values import Object
+
+MAX_PRICES: Final = 128
+MAX_LABEL_KEYS: Final = 16
+"""The maximum number of distinct keys across all `nodeLabels`.
+
+It is limited because the claim of every running pod stores a value for each key.
+"""
+
+_MEGABYTE: Final = 10**6 * NANOS
+
+_PRICE = Struct(
+    doc="The price of one metric.",
+    fields={
+        "metric": String(doc="A metric that the Meter counts, such as `requests.cpu`."),
+        "perHour": QuantityText(
+            doc=f"The price of the amount in `per` for one hour, such as `0.04`. {CONFIRMATION_DOC}",
+            minimum="0",
+            keeps_numbers=True,
+        ),
+        "per": QuantityText(
+            doc="The amount of the metric that costs `perHour`, such as `1Gi`. It is required for sizes, "
+            "such as memory and storage. For other metrics, the default is 1.",
+            keeps_numbers=True,
+        ),
+        "cluster": object_name(
+            "The name of the MeteredCluster in which this price applies. By default, it applies in all clusters. "
+            "The last entry for each metric must have no cluster."
+        ),
+        "nodeLabels": MapOf(
+            doc="For pods, the labels that a node must have for this price to apply. The last "
+            "entry for each metric must have no labels.",
+            values=String(doc="The value of the label."),
+        ),
+    },
+    required=("metric", "perHour"),
+)
+
+PRICES: Final = ListOf(
+    doc="The prices from which the metric `cost` is computed. For each metric, the first matching "
+    "entry applies. A pod is admitted at the highest price that its nodeSelector allows. Once it "
+    "starts, the labels of its node determine the price.",
+    items=_PRICE,
+    max_items=MAX_PRICES,
+)
+
+
+def nanos_in(price: Object, field: str) -> Nanos | None:
+    """Returns the `perHour` or `per` field of a price in nanos (10^-9), or None if it is missing or invalid.
+
+    The field may be a string or a number.
+    """
+    return parsed_nanos(coerce(at(price, field)))
+
+
+def rate_of_price(price: Object) -> Fraction:
+    """Returns the hourly price of one unit of a metric, such as one CPU or one byte.
+
+    `price` must be a valid entry of `spec.prices`.
+    """
+    return Fraction(nanos_in(price, "perHour") or 0, nanos_in(price, "per") or NANOS)
+
+
+def price_text(price: Object) -> str:
+    """Formats a price as it was written, for example `0.04`, or `0.005/1Gi` if it has `per`."""
+    return "/".join(filter(None, (coerce(price.get("perHour")), coerce(price.get("per")))))
+
+
+def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]:
+    """Yields the errors in `spec.prices` that the schema cannot detect."""
+    last = {canonical_metric(text_at(price, "metric")): position for position, price in enumerate(prices)}
+    for index, price in enumerate(prices):
+        path = f"spec.prices[{index}]"
+        name = text_at(price, "metric")
+        metric = canonical_metric(name)
+        labels = dict_at(price, "nodeLabels")
+        if name and metric in (None, COST):
+            detail = "must be a metric other than cost, such as requests.cpu or example.com/seats"
+            yield field_errors.invalid(f"{path}.metric", name, detail)
+        if (per := nanos_in(price, "per")) is not None and per <= 0:
+            yield field_errors.invalid(f"{path}.per", price["per"], "must be greater than 0")
+        if is_size(name) and at(price, "per") is None and nanos_in(price, "perHour"):
+            why = f"{name} is measured in bytes, so its price needs a unit, such as 1Gi"
+            yield field_errors.required(f"{path}.per", why)
+        if labels and not of_pods:
+            yield field_errors.forbidden(f"{path}.nodeLabels", "may only be set in the Meter named pods")
+        elif labels and last[metric] == index:
+            why = f"the last price for {name} must not have nodeLabels: add an entry that covers all other nodes"
+            yield field_errors.forbidden(f"{path}.nodeLabels", why)
+        if at(price, "cluster") and last[metric] == index:
+            why = f"the last price for {name} must not have a cluster: add an entry that covers all other clusters"
+            yield field_errors.forbidden(f"{path}.cluster", why)
+        yield from label_errors(f"{path}.nodeLabels", labels)
+    if len({key for price in prices for key in dict_at(price, "nodeLabels")}) > MAX_LABEL_KEYS:
+        why = f"all prices together may use at most {MAX_LABEL_KEYS} different keys in nodeLabels"
+        yield field_errors.forbidden("spec.prices", why)
+
+
+def _conditions(price: Object) -> Mapping[str, str]:
+    """Returns a price's node labels, and its cluster as one more label, whose key is empty."""
+    labels = dict_at(price, "nodeLabels")
+    return {**labels, "": price["cluster"]} if at(price, "cluster") else labels
+
+
+class _Entry(NamedTuple):
+    """An entry of `spec.prices`, with its position in that list."""
+
+    position: int
+    labels: Mapping[str, str]
+    rate: Fraction
+    text: str
+
+
+def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
+    """Yields an error for each price in a Meter that rises more than tenfold, unless the update
+    confirms the increase.
+
+    A metric can have several entries in `spec.prices`, for nodes with different labels. A node gets the price
+    of the first entry that matches it. So a price can also rise because entries are added, removed or
+    reordered, or because `per` changes. To catch all of these, the check compares the old and the new price
+    for every cluster and every possible set of node labels.
+
+    A metric that had no price before is not checked.
+    """
+    if at(new, "spec", "prices") == at(old, "spec", "prices"):
+        return
+    old_entries = _entries_by_metric(old)
+    for metric, entries in _entries_by_metric(new).items():
+        for entry in entries:
+            if replaced := _steeply_replaced(entry, entries, old_entries.get(metric, [])):
+                path = f"spec.prices[{entry.position}].perHour"
+                yield from confirmation_errors(
+                    path, metric, old_price=replaced.text, new_price=entry.text, new=new, old=old
+                )
+
+
+def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
+    found: dict[str, list[_Entry]] = {}
+    for position, price in enumerate(list_at(meter, "spec", "prices")):
+        if metric := canonical_metric(text_at(price, "metric")):
+            entry = _Entry(position, _conditions(price), rate_of_price(price), price_text(price))
+            found.setdefault(metric, []).append(entry)
+    return found
+
+
+def _steeply_replaced(entry: _Entry, new: list[_Entry], old: list[_Entry]) -> _Entry | None:
+    """Returns an old price entry that `entry` replaces with a price more than ten times as high, or None.
+
+    `old` and `new` are one metric's entries before and after the update. A node gets its price from the first
+    entry that matches its labels. `entry` replaces an old entry if there could be a node that used to get the
+    old entry's price, and now gets the price of `entry`.
+    """
+    for candidate in old:
+        if is_steep(candidate.rate, entry.rate):
+            # If there is any node on which both apply, they also both apply on a node that has only their
+            # labels.
+            node = {**candidate.labels, **entry.labels}
+            if _first_match(old, node) is candidate and _first_match(new, node) is entry:
+                return candidate
+    return None
+
+
+def _first_match(entries: list[_Entry], node: Mapping[str, str]) -> _Entry | None:
+    return next((entry for entry in entries if entry.labels.items() <= node.items()), None)
+
+
+def price_warnings(spec: Object) -> Iterator[str]:
+    """Yields warnings about likely mistakes in the prices of a valid Meter spec."""
+    for index, price in enumerate(list_at(spec, "prices")):
+        if is_size(price["metric"]) and 0 < (nanos_in(price, "per") or 0) < _MEGABYTE:
+            yield f"spec.prices[{index}].per: {price['per']} is less than a megabyte: did you mean `1Gi`?"
+    yield from shadowed_prices(spec)
+
+
+def shadowed_prices(spec: Object) -> Iterator[str]:
+    """Yields a warning for each price of a valid Meter spec that never applies, because an earlier one always does."""
+    prices = list_at(spec, "prices")
+    metrics = [canonical_metric(price["metric"]) for price in prices]
+    for index, price in enumerate(prices):
+        path = f"spec.prices[{index}]"
+        labels = _conditions(price).items()
+        for earlier, other in enumerate(prices[:index]):
+            is_wider = _conditions(other).items() <= labels
+            if is_wider and metrics[earlier] == metrics[index]:
+                yield f"{path}: never applies, because spec.prices[{earlier}] matches first"
+                break

@@ -1,0 +1,93 @@
+"""Warns about limits and budgets that are valid, but probably not what the author of a Quota meant."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from itertools import chain, islice
+
+from apis.garden.v1beta1.common.amount_validation import amount_warnings
+from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.quotas.budget import (
+    WhenSpent,
+    budget_metrics,
+    declared_when_spent,
+    period_of,
+    unlimited_budgets,
+)
+from apis.meta.field_errors import MAX_ERRORS
+from apis.meta.types.quantity import nanos_of
+from apis.meta.unstructured import at, dict_at
+from apis.meta.values import Object
+
+_METRICS = "spec.metrics"
+
+_BUDGET = "spec.budget.metrics"
+
+
+def quota_warnings(new: Object, old: Object | None) -> list[str]:
+    """Returns the warnings for a valid Quota. `old` is None for a create."""
+    budgets = (budget_metrics(quota, "spec") for quota in (new, old))
+    found = chain(
+        _limit_warnings(new, old),
+        _changed_amounts(_BUDGET, *budgets),
+        _unlimited_budgets(new, old),
+        _changed_period(new, old),
+    )
+    return list(islice(found, MAX_ERRORS))
+
+
+def _changed_period(new: Object, old: Object | None) -> Iterator[str]:
+    """Yields a warning for each budget that keeps its amount although its period changes."""
+    if old is None or period_of(old, "spec") is period_of(new, "spec"):
+        return
+    before, after = (period_of(quota, "spec").phrase for quota in (old, new))
+    amounts = {canonical_metric(name): nanos_of(text) for name, text in budget_metrics(old, "spec").items()}
+    for name, text in budget_metrics(new, "spec").items():
+        if amounts.get(canonical_metric(name)) == nanos_of(text):
+            yield (
+                f"{_BUDGET}[{name}]: changes from {text} {before} to {text} {after}, because the "
+                "period has changed and the amount has not"
+            )
+
+
+def _unlimited_budgets(new: Object, old: Object | None) -> Iterator[str]:
+    """Yields a warning for each metric that has a budget but no limit.
+
+    A metric is skipped if it already had a budget but no limit in `old`. Otherwise, every update would repeat
+    the warning.
+    """
+    known = unlimited_budgets(old)
+    services = ""
+    if _spares_services(new):
+        services = "; even after it is spent, only a limit keeps running services, such as Deployments, from growing"
+        if not _spares_services(old):
+            known = set()
+    for name in sorted(unlimited_budgets(new) - known):
+        yield (
+            f"{_BUDGET}[{name}]: has no limit in {_METRICS}, so a single workload could spend the "
+            f"whole budget in just over a minute, and keep spending at that rate{services}"
+        )
+
+
+def _spares_services(quota: Object | None) -> bool:
+    """Reports whether a quota applies to the pods of namespaces, and its budget lets their services keep running."""
+    return at(quota, "spec", "namespaceSelector") is not None and declared_when_spent(quota) is WhenSpent.DENY
+
+
+def _limit_warnings(new: Object, old: Object | None) -> Iterable[str]:
+    metrics = new["spec"]["metrics"]
+    before = dict_at(old, "spec", "metrics")
+    if old is not None and metrics == before:
+        return []
+    if not metrics and "budget" not in new["spec"]:
+        others = [name for name in ("clusterLifetimeDays", "machineTypes") if name in new["spec"]]
+        effect = f"limited only by {' and '.join(others)}" if others else "not limited"
+        return [f"{_METRICS}: is empty, so usage is {effect}"]
+    return _changed_amounts(_METRICS, metrics, before)
+
+
+def _changed_amounts(path: str, metrics: Mapping[str, str], before: Mapping[str, str]) -> Iterator[str]:
+    named = {canonical_metric(name) for name in metrics}
+    verb = "spent" if path == _BUDGET else "used"
+    for name in sorted(before):
+        if canonical_metric(name) not in named:
+            yield f"{path}[{name}]: was removed, so any amount of it can now be {verb}"
+    yield from amount_warnings(path, metrics, before)

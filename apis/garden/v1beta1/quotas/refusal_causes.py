@@ -1,0 +1,287 @@
+"""Describes why quotas refused a request, both as structured causes for programs and as a
+sentence for people.
+
+A StatusCause has only a reason, a field and a message, and kube-apiserver drops anything else from a
+webhook's Status. So the amounts are encoded in the message, as exact canonical quantities:
+
+    reason          field                   message
+    QuotaExceeded   namespace/name[metric]  requested=3,used=6,limited=8,requestable=true,contact=ada@example.com
+    BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewalTime=2026-06-01T00:00:00Z,requestable=true
+    BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
+    Objection                               a sentence giving any other reason for the same refusal
+    Note                                    a sentence from the meter that explains the other causes
+
+This format is part of the API (docs/reference/api.md), so it must not change. The sentence for people can be
+reworded at any time, as long as it keeps the words `exceeded quota:`.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import Any, ClassVar, Final
+from urllib.parse import quote, unquote
+
+from apis.garden.v1beta1.common.amounts import shown_amount
+from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, format_of_limit
+from apis.garden.v1beta1.quotas.budget import unit_suffix
+from apis.garden.v1beta1.quotas.budget_use import BudgetUse
+from apis.meta.errors import Cause
+from apis.meta.field_errors import go_quote
+from apis.meta.types.quantity import Format, nano_hours_of, nanos_of, text_of
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.types.units import ZERO, NanoHours, Nanos
+from apis.meta.unstructured import text_at
+from apis.meta.values import valueclass
+
+QUOTA_EXCEEDED: Final = "QuotaExceeded"
+BUDGET_SPENT: Final = "BudgetSpent"
+BUDGET_TOO_SMALL: Final = "BudgetTooSmall"
+OBJECTION: Final = "Objection"
+NOTE: Final = "Note"
+
+WORTH_A_RETRY: Final = "exceeded quota:"
+"""The words in every refusal that can end without a change to the refused object.
+
+A ResourceQuota's refusals have them, so Tekton, Argo, Jenkins and GitHub's runner controller wait instead of failing.
+The last of these also looks for the colon.
+"""
+
+_FIELD: Final = re.compile(r"([^/]+)/([^\[]+)\[(.+)\]")
+
+
+@valueclass
+class NextSteps:
+    """The ways in which a user can get a quota raised.
+
+    `requestable` says whether they can create a QuotaRequest. `contact` is the quota's free-text
+    `spec.contact`.
+    """
+
+    requestable: bool = False
+    contact: str = ""
+
+    def pairs(self) -> str:
+        """Encodes the next steps as `,key=value` pairs, to append to the message of a StatusCause."""
+        contact = self.contact and f",contact={quote(self.contact, safe='@')}"
+        return f"{',requestable=true' if self.requestable else ''}{contact}"
+
+
+NO_NEXT_STEPS: Final = NextSteps()
+
+
+@valueclass
+class _QuotaMetric:
+    """Identifies one metric of one quota.
+
+    `quota` is the quota's namespace and name, and `name` is the metric's name as written in the quota.
+    Amounts of the metric are displayed in `format`.
+    """
+
+    quota: tuple[str, str]
+    name: str
+    format: Format
+
+    @property
+    def metric(self) -> str:
+        """The metric's canonical name."""
+        return canonical_metric(self.name) or self.name
+
+    @property
+    def field(self) -> str:
+        return f"{'/'.join(self.quota)}[{self.name}]"
+
+    def _pairs(self, currency: str = "", **nanos: int) -> str:
+        pairs = ",".join(f"{key}={text_of(amount, self.format)}" for key, amount in nanos.items())
+        return f"{pairs},currency={currency}" if currency and self.name == COST else pairs
+
+
+@valueclass
+class ExceededLimit(_QuotaMetric):
+    """A limit that a request would exceed.
+
+    `requested` is the increase, `used` is the usage before it, and `limited` is the limit. All are in nanos
+    (10^-9).
+    """
+
+    reason: ClassVar[str] = QUOTA_EXCEEDED
+    requested: Nanos
+    used: Nanos
+    limited: Nanos
+    next_steps: NextSteps = NO_NEXT_STEPS
+    currency: str = ""
+
+    @property
+    def excess(self) -> Nanos:
+        return self.used + self.requested - self.limited
+
+    def cause(self) -> Cause:
+        pairs = self._pairs(self.currency, requested=self.requested, used=self.used, limited=self.limited)
+        return Cause(self.reason, self.field, pairs + self.next_steps.pairs())
+
+    def row(self) -> tuple[str, ...]:
+        """Returns the metric's name and its formatted amounts, as a row for `exceeded_message`."""
+        amounts = self.requested, self.used, self.limited
+        return self.name, *(shown_amount(self.metric, nanos, self.format) for nanos in amounts)
+
+
+@valueclass
+class ExhaustedBudget(_QuotaMetric):
+    """A budget that refuses a request because it is already spent.
+
+    Amounts are in nanos (10^-9) of the metric times hours. `renews_at` is None if the budget never renews.
+    """
+
+    reason: ClassVar[str] = BUDGET_SPENT
+    spent: NanoHours
+    budget: NanoHours
+    renews_at: datetime | None
+    next_steps: NextSteps = NO_NEXT_STEPS
+    currency: str = ""
+
+    def cause(self) -> Cause:
+        pairs = self._pairs(self.currency, spent=self.spent, budget=self.budget)
+        if self.renews_at is not None:
+            pairs += f",renewalTime={format_rfc3339(self.renews_at)}"
+        return Cause(self.reason, self.field, pairs + self.next_steps.pairs())
+
+    def __str__(self) -> str:
+        renewal = "it never renews"
+        if self.renews_at is not None:
+            renewal = f"it renews at {format_rfc3339(self.renews_at)}"
+        is_size = self.format == "BinarySI"
+        use = BudgetUse(self.name, is_size, self.budget, self.spent, ZERO, None, self.currency)
+        return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}"
+
+
+@valueclass
+class TooFastForBudget(_QuotaMetric):
+    """The reason for refusing new usage that would, on its own, spend a whole budget within a minute.
+
+    This usually means that the amount or its unit is a mistake. `requested` is the amount that the request
+    adds, in nanos (10^-9) of the metric. `budget` is in nanos of the metric multiplied by hours.
+    """
+
+    reason: ClassVar[str] = BUDGET_TOO_SMALL
+    requested: Nanos
+    budget: NanoHours
+    currency: str = ""
+
+    def cause(self) -> Cause:
+        pairs = self._pairs(self.currency, requested=self.requested, budget=self.budget)
+        return Cause(self.reason, self.field, pairs)
+
+    def __str__(self) -> str:
+        requested, budget = (shown_amount(self.metric, nanos, self.format) for nanos in (self.requested, self.budget))
+        budget += unit_suffix(self.metric, self.currency)
+        return (
+            f"{self.name}={requested} would spend the whole budget of {budget} "
+            "within a minute: check the amount and its unit"
+        )
+
+
+Shortage = ExceededLimit | ExhaustedBudget | TooFastForBudget
+
+
+def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:
+    """Returns the exceeded limits and budgets, parsed from the causes of a Status or a QuotaReview.
+
+    A cause is skipped if it isn't in the documented format. That can happen because any webhook can send a
+    cause with the same `reason`.
+    """
+    found = []
+    for cause in causes:
+        with suppress(KeyError, ValueError):
+            found += list(_parse(cause))
+    return found
+
+
+def objections_of(causes: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Returns the messages of the `Objection` causes in a quota refusal.
+
+    An objection is any reason for the refusal other than a limit or a budget.
+    """
+    return [text_at(cause, "message") for cause in causes if text_at(cause, "reason") == OBJECTION]
+
+
+def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
+    reason = text_at(cause, "reason")
+    field = _FIELD.fullmatch(text_at(cause, "field"))
+    if field is None:
+        return
+    quota = (field[1], field[2])
+    name = field[3]
+    pairs = dict(pair.partition("=")[::2] for pair in text_at(cause, "message").split(","))
+    next_steps = NextSteps(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
+    currency = pairs.get("currency", "")
+    if reason == QUOTA_EXCEEDED:
+        requested, used, limited = (nanos_of(pairs[key]) for key in ("requested", "used", "limited"))
+        form = format_of_limit(name, pairs["limited"])
+        yield ExceededLimit(quota, name, form, requested, used, limited, next_steps, currency)
+        return
+    form = format_of_limit(name, pairs["budget"])
+    budget = nano_hours_of(pairs["budget"])
+    if reason == BUDGET_TOO_SMALL:
+        yield TooFastForBudget(quota, name, form, nanos_of(pairs["requested"]), budget, currency)
+    elif reason == BUDGET_SPENT:
+        spent = nano_hours_of(pairs["spent"])
+        renews_at = parse_rfc3339(pairs["renewalTime"]) if "renewalTime" in pairs else None
+        yield ExhaustedBudget(quota, name, form, spent, budget, renews_at, next_steps, currency)
+
+
+def refusal_message(shortages: Sequence[Shortage], objections: Sequence[str] = (), *, with_advice: bool = False) -> str:
+    """Builds the message for a quota refusal. This is the text after "is forbidden: ".
+
+    `shortages` are the exceeded limits and budgets, and `objections` are sentences that give any other
+    reasons. The message names each quota as `namespace/name`, because the quota is usually in a different
+    namespace from the refused object. If `with_advice` is set, the message ends by explaining how to
+    get more quota.
+
+    Some clients wait and retry when they see the words `exceeded quota`. Retrying is pointless for an object
+    that would spend a whole budget within a minute. For such an object, the message avoids these words by
+    leaving out all other limits and budgets.
+    """
+    if mistakes := [shortage for shortage in shortages if isinstance(shortage, TooFastForBudget)]:
+        lasting = (text for text in objections if not text.startswith(WORTH_A_RETRY))
+        return "; ".join([*(f"{mistake} (quota {'/'.join(mistake.quota)})" for mistake in mistakes), *lasting])
+    quotas = sorted({shortage.quota for shortage in shortages})
+    parts = [_quota_message([shortage for shortage in shortages if shortage.quota == quota]) for quota in quotas]
+    if parts:
+        named = ", ".join(map("/".join, quotas))
+        parts[-1] += f" (quota{'s' if len(quotas) > 1 else ''} {named})"
+    steps = dict.fromkeys(
+        _next_step(shortage)
+        for shortage in sorted(shortages, key=lambda shortage: shortage.quota)
+        if with_advice and not isinstance(shortage, TooFastForBudget)
+    )
+    advice = [f"to get more, {', and '.join(steps)}"] if steps else []
+    return "; ".join([*parts, *objections, *advice])
+
+
+def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
+    """Returns advice on how to get the exceeded limit or budget raised."""
+    next_steps = shortage.next_steps
+    ways = ["use `kubectl quota request`"] if next_steps.requestable else []
+    if next_steps.contact:
+        ways.append(f"contact {go_quote(next_steps.contact)}")
+    return " or ".join(ways) or f"ask the owner of {shortage.quota[1]}"
+
+
+def _quota_message(shortages: Sequence[Shortage]) -> str:
+    name = shortages[0].quota[1]
+    budgets = [str(shortage) for shortage in shortages if isinstance(shortage, ExhaustedBudget)]
+    if rows := [shortage.row() for shortage in shortages if isinstance(shortage, ExceededLimit)]:
+        money = [limit for limit in shortages if isinstance(limit, ExceededLimit) and limit.name == COST]
+        units = [f"{COST} is in {limit.currency} per hour" for limit in money if limit.currency]
+        return "; ".join([exceeded_message(name, rows), *units, *budgets])
+    return f"{WORTH_A_RETRY} {name}, {'; '.join(budgets)}"
+
+
+def exceeded_message(quota: str, rows: Sequence[Sequence[str]]) -> str:
+    """Builds a message in the same format as kube-apiserver's ResourceQuota errors.
+
+    Tekton, Argo and Jenkins recognise this format. Each row contains a metric, the requested quantity, the
+    used quantity and the limit.
+    """
+    requested, used, limited = (",".join(f"{row[0]}={row[column]}" for row in rows) for column in (1, 2, 3))
+    return f"{WORTH_A_RETRY} {quota}, requested: {requested}, used: {used}, limited: {limited}"
