@@ -22,7 +22,7 @@ The client that reports actual usage never has to coordinate with the client tha
 its own field.
 
 **Reporting observed usage needs a separate permission,** the verb `update` on `quotaclaims/status`
-(`admission.plugins.claim_rights`). A client with this permission is called an *observer*. It must always be
+(`admission.plugins.rights.claim_rights`). A client with this permission is called an *observer*. It must always be
 possible to record observed usage, but a claim cannot be created with a status. So an observer may always
 create a claim that asks for nothing, and then write its status. This works even if the claim's namespace or
 binding is being deleted, or the number of claims is at its limit.

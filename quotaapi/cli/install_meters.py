@@ -18,7 +18,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from admission.plugins.meter_expressions import unused_prices
+from admission.plugins.metering.meter_expressions import unused_prices
 from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
 from apis.garden.v1beta1.metering.meter import METER, group_and_resource
 from apis.garden.v1beta1.metering.meter_prices import price_warnings

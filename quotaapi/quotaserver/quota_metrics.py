@@ -7,7 +7,7 @@ from itertools import chain
 
 from prometheus_client import Metric
 
-from admission.plugins.omitted_quotas import is_total, omissions
+from admission.plugins.gardener.omitted_quotas import is_total, omissions
 from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.views import BindingView, binding_view, quota_view
 from apis.garden.storage_keys import resource_prefix, split_object_key

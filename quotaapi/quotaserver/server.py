@@ -15,7 +15,7 @@ from prometheus_client import Metric
 from admission.chain import MeasuredAdmission
 from admission.charged_kinds import CHARGED_KINDS
 from admission.cluster_lookups import Rights
-from admission.plugins.limit_ranger import LimitRanger
+from admission.plugins.gardener.limit_ranger import LimitRanger
 from admission.quota.batching.scheduler import QUEUE_NAME
 from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator

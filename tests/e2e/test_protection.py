@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from admission.plugins.deletion_confirmation import CONFIRMS_DELETION
+from admission.plugins.gardener.deletion_confirmation import CONFIRMS_DELETION
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.builders import a_quota, a_shoot

@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.plugins.deletion_confirmation import CONFIRMS_DELETION
+from admission.plugins.gardener.deletion_confirmation import CONFIRMS_DELETION
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
 from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.facts import mentions

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.plugins.storage_limits import Space
+from admission.plugins.bounds.storage_limits import Space
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.encoding import codec
 from apis.meta.values import Object

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from ipaddress import ip_address, ip_network
 from typing import Final
 
-from admission.plugins.meter_expressions import unused_prices
+from admission.plugins.metering.meter_expressions import unused_prices
 from apis.garden.v1beta1.common.fields import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition, some_names
 from apis.garden.v1beta1.metering.cluster_reports import excluded_namespaces, reports_for
 from apis.garden.v1beta1.metering.meter_prices import shadowed_prices

@@ -11,7 +11,7 @@ from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import with_default_requests
 from admission.meter_pricing.program import Program
-from admission.plugins.meter_expressions import counted_twice, unused_prices
+from admission.plugins.metering.meter_expressions import counted_twice, unused_prices
 from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.metering.meter import METER, PODS, group_and_resource

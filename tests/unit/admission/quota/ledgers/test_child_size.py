@@ -15,7 +15,7 @@ from apis.meta.storage.bases import without_base
 from apis.meta.values import Object
 from tests.builders import a_claim, a_quota, a_request
 from tests.fakes.quota_simulator import QuotaSimulator
-from tests.unit.admission.plugins.test_child_quotas import Department
+from tests.unit.admission.plugins.bounds.test_child_quotas import Department
 
 ETCD_REQUEST_BYTES = 1536 * 1024
 AMOUNT = "123456789012345678123456789n"

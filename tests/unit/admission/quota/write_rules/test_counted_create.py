@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from admission.plugins.resource_quota import ResourceQuota
+from admission.plugins.bounds.resource_quota import ResourceQuota
 from admission.quota.write_rules.object_counts import hard_counts
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.errors import StatusError

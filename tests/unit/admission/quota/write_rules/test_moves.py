@@ -3,7 +3,7 @@
 import pytest
 
 from admission.attributes import UpdateAttributes
-from admission.plugins.namespace_selectors import NamespaceSelectors
+from admission.plugins.rights.namespace_selectors import NamespaceSelectors
 from admission.quota.write_rules.charge_path import UnresolvedError
 from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, QUOTA
 from apis.meta.user import UserInfo

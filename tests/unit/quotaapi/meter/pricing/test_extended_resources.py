@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.plugins.meter_expressions import free_gpus
+from admission.plugins.metering.meter_expressions import free_gpus
 from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.values import Object

@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.plugins.meter_expressions import unused_prices
+from admission.plugins.metering.meter_expressions import unused_prices
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer

@@ -6,7 +6,7 @@ import pytest
 
 from admission.meter_pricing.charged_metrics import charged_metrics
 from admission.meter_pricing.expression import Unpriceable
-from admission.plugins.meter_expressions import counted_twice
+from admission.plugins.metering.meter_expressions import counted_twice
 from apis.garden.v1beta1.metering.meter import group_and_resource
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object

@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.plugins.deletion_confirmation import CONFIRMS_DELETION, EXEMPT, DeletionConfirmation
+from admission.plugins.gardener.deletion_confirmation import CONFIRMS_DELETION, EXEMPT, DeletionConfirmation
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from admission.attributes import Attributes
-from admission.plugins.storage_limits import StorageLimits
+from admission.plugins.bounds.storage_limits import StorageLimits
 from admission.quota.write_rules.metric_bounds import MAX_PER_NAMESPACE
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError

@@ -7,7 +7,7 @@ import pytest
 
 from admission.attributes import DeleteAttributes
 from admission.cluster_lookups import NamespacePhase
-from admission.plugins.shared_grants import SharedGrants
+from admission.plugins.rights.shared_grants import SharedGrants
 from admission.quota.model.views import BindingView, QuotaView, quota_view
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.meta.user import UserInfo

@@ -9,11 +9,11 @@ from admission.attributes import Attributes, CreateAttributes, DeleteAttributes,
 from admission.chain import Chain
 from admission.cluster_lookups import NamespacePhase
 from admission.interface import ValidatingPlugin
-from admission.plugins.claim_rights import ClaimRights
+from admission.plugins.bounds.resource_quota import ResourceQuota
+from admission.plugins.bounds.storage_limits import StorageLimits
+from admission.plugins.gardener.reference_manager import ReferenceManager
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
-from admission.plugins.reference_manager import ReferenceManager
-from admission.plugins.resource_quota import ResourceQuota
-from admission.plugins.storage_limits import StorageLimits
+from admission.plugins.rights.claim_rights import ClaimRights
 from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.garden.v1beta1.metering.claim_increase import INCREASE

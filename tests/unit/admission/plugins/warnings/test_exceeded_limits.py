@@ -9,7 +9,7 @@ import pytest_asyncio
 
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
 from admission.enforcement.metering import Metering, MeterState
-from admission.plugins.exceeded_limit_warnings import ExceededLimitWarnings
+from admission.plugins.warnings.exceeded_limits import ExceededLimitWarnings
 from admission.quota.model.view_cache import ViewCache
 from apis.garden.v1beta1.register import QUOTA, SHOOT
 from apis.meta.values import Object

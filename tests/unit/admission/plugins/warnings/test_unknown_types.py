@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from admission.attributes import CreateAttributes, UpdateAttributes
-from admission.plugins.unknown_types import MAX_WARNINGS, UnknownTypeWarnings
+from admission.plugins.warnings.unknown_types import MAX_WARNINGS, UnknownTypeWarnings
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo

@@ -7,7 +7,7 @@ import pytest
 
 from admission.attributes import UpdateAttributes
 from admission.meter_pricing.price_change import PriceChange
-from admission.plugins.price_change_warnings import PriceChangeWarnings
+from admission.plugins.warnings.price_changes import PriceChangeWarnings
 from apis.garden.v1beta1.metering.meter import METER, RESOURCE_CLAIMS
 from apis.meta.types.quantity import NANOS
 from apis.meta.user import UserInfo

@@ -5,7 +5,7 @@ from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from admission.plugins.reference_manager import ReferenceManager
+from admission.plugins.gardener.reference_manager import ReferenceManager
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError, service_unavailable
 from apis.meta.values import Object

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from admission.plugins.expiration_annotation import ExpirationAnnotation
+from admission.plugins.gardener.expiration_annotation import ExpirationAnnotation
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object

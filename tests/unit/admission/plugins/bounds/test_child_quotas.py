@@ -4,7 +4,7 @@ from collections.abc import Collection
 from typing import cast
 
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
-from admission.plugins.child_quotas import ChildQuotas
+from admission.plugins.bounds.child_quotas import ChildQuotas
 from admission.plugins.lookups import MeteredClusters
 from admission.quota.model.division_sums import Share
 from admission.quota.model.views import QuotaView, quota_view

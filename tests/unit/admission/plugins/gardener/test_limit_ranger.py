@@ -2,7 +2,7 @@
 
 import pytest
 
-from admission.plugins.limit_ranger import LimitRanger
+from admission.plugins.gardener.limit_ranger import LimitRanger
 from apis.meta.errors import StatusError
 from tests.admission_examples import (
     FakeLookups,

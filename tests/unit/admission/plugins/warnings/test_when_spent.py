@@ -9,8 +9,8 @@ import pytest
 
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
 from admission.enforcement.metering import Metering
-from admission.plugins.eviction_rights import EvictionRights
-from admission.plugins.when_spent_warnings import WhenSpentWarnings
+from admission.plugins.rights.eviction_rights import EvictionRights
+from admission.plugins.warnings.when_spent import WhenSpentWarnings
 from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
 from apis.meta.errors import StatusError

@@ -7,7 +7,7 @@ import pytest
 
 from admission.attributes import Attributes, CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.cluster_lookups import NamespacePhase
-from admission.plugins.binding_rights import BindingRights
+from admission.plugins.rights.binding_rights import BindingRights
 from admission.quota.model.views import binding_view_of
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.gardener.secretbindings import CROSS_SECRET_BINDING
