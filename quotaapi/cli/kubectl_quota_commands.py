@@ -17,16 +17,14 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
-from quotaapi.console.bill_export import exported
-from quotaapi.console.bills import BillQuery
-from quotaapi.console.calls import GROUP_PATH, ConsoleError
-from quotaapi.console.corrections import new_correction, quota_references
-from quotaapi.console.display import time_words
-from quotaapi.console.faults import faults
-from quotaapi.console.hub import refuse_member
-from quotaapi.console.limits import applied_limits
-from quotaapi.console.names import full_name, quota_name_of
-from quotaapi.console.periods import DayRange, period_of
+from quotaapi.console.client.calls import GROUP_PATH, ConsoleError
+from quotaapi.console.client.corrections import new_correction, quota_references
+from quotaapi.console.client.error_messages import faults
+from quotaapi.console.client.hub import refuse_member
+from quotaapi.console.exports.bill_export import exported
+from quotaapi.console.model.limits import applied_limits
+from quotaapi.console.model.periods import DayRange, period_of
+from quotaapi.console.model.suggestions import SuggestionQuery
 from quotaapi.console.plugin import (
     correction,
     expiry,
@@ -52,7 +50,9 @@ from quotaapi.console.plugin.why.file_review import review_file
 from quotaapi.console.plugin.why.lookup import read_named
 from quotaapi.console.plugin.why.manifest import parse_objects
 from quotaapi.console.plugin.words import counted, time_left
-from quotaapi.console.suggestions import SuggestionQuery
+from quotaapi.console.readers.bills import BillQuery
+from quotaapi.console.text.display import time_words
+from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 

@@ -16,8 +16,8 @@ from quotaapi.cli.connection_flags import add_connection_flags
 from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description
 from quotaapi.cli.parser import CommandParser, StoreOnce, non_negative, positive
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
-from quotaapi.console.names import metric_named
 from quotaapi.console.plugin.words import parse_time
+from quotaapi.console.text.names import metric_named
 
 _SELECTING: Final = ("show", "top", "expiring", "requests", "report")
 """The commands that can choose quotas by their labels."""

@@ -6,7 +6,7 @@ from typing import Final
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, LABEL_PREFIX, Groupings
 from quotaapi.cli.parser import StoreOnce, non_negative
-from quotaapi.console.names import metric_named
+from quotaapi.console.text.names import metric_named
 
 _GROUPINGS: Final = "namespace or label:KEY"
 

@@ -1,17 +1,14 @@
 """The two user interfaces: the web UI (`quotaapi ui`) and the kubectl plugin (`kubectl quota`).
 
-Both display the same model, which is defined in this package and does no I/O:
+Each part only imports the parts below it:
 
-* `limits`: a limit or a budget, together with its usage
-* `headroom`: the remaining quota of a namespace
-* `fullness`: how close a quota is to its limits
-* `charged`: the objects that count against quotas
-* `usage_values` and `bill_values`: the current usage and the bill
-* `grant_effects`: the effects of granting a quota request
-
-Both read the model from the API through `reader`, `usage_reports`, `object_reader`, `bills`, `refusals`
-and `division` (trees of parent and child quotas). The subpackages `web` (the web UI) and `plugin` only
-present the model, and send the user's changes to the API.
+    web       the web UI
+    plugin    the kubectl plugin
+    readers   fetches the model, in whichever way the user's permissions allow
+    exports   writes CSV and FOCUS files
+    model     the values that both interfaces display; no I/O
+    client    sends API requests, and explains their errors
+    text      formats names, times and amounts
 
 These terms are used throughout the package:
 

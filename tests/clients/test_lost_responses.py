@@ -9,7 +9,7 @@ from aiohttp import test_utils, web
 
 from apis.meta.encoding import codec
 from quotaapi.cli.kubectl_quota import main
-from quotaapi.console.calls import WriteUnconfirmed, call, path_of
+from quotaapi.console.client.calls import WriteUnconfirmed, call, path_of
 from quotaapi.console.web.rendering import render
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.console.web.visitors import Visitor

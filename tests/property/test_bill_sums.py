@@ -15,8 +15,8 @@ from admission.quota.model.books import Day, Owners, OwningQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import NanoHours
 from apis.meta.values import Object
-from quotaapi.console.bill_export import exported
-from quotaapi.console.bill_values import parse_bill
+from quotaapi.console.exports.bill_export import exported
+from quotaapi.console.model.bill_values import parse_bill
 from quotaapi.quotaserver.reports.bill.corrections import BookedCorrection
 from quotaapi.quotaserver.reports.bill.month_spending import aligned
 from quotaapi.quotaserver.reports.bill.query import BillQuery

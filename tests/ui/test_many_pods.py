@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from quotaapi.console.object_reader import MAX_PODS
+from quotaapi.console.readers.object_reader import MAX_PODS
 from quotaapi.console.web.views.in_use import MAX_GROUPS
 from tests.ui.installation import ADMIN, Installation, installed
 from tests.ui.many_pods import (

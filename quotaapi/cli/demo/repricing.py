@@ -12,7 +12,7 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
-from quotaapi.console.calls import path_of
+from quotaapi.console.client.calls import path_of
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError
 

@@ -24,7 +24,7 @@ from quotaapi.cli.demo.repricing import follow_prices
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.story_requests import METER_USER, StoryRequest
 from quotaapi.cli.temporary import configure
-from quotaapi.console.calls import path_of
+from quotaapi.console.client.calls import path_of
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Forbidden

@@ -14,7 +14,7 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi import __version__
 from quotaapi.cli.demo.company import ALLOCATABLE, HUB, MEMBER, MEMBER_NAMESPACES
-from quotaapi.console.calls import path_of
+from quotaapi.console.client.calls import path_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims.claim_format import claim_name

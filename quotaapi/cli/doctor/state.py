@@ -15,7 +15,7 @@ from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
 from quotaapi.cli.register.objects import NAME
-from quotaapi.console.hub import HubInfo, find_hub
+from quotaapi.console.client.hub import HubInfo, find_hub
 from quotaapi.kube import kueue
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound

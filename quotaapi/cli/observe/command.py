@@ -27,12 +27,12 @@ from quotaapi.cli.observe import counting, preflight
 from quotaapi.cli.observe.summary import SUMMARY_QUERY, print_summary
 from quotaapi.cli.parser import CommandParser
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
-from quotaapi.console.display import time_words
+from quotaapi.console.model.suggestions import SuggestionQuery
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.suggest import read_suggestions
 from quotaapi.console.plugin.words import counted
-from quotaapi.console.suggestions import SuggestionQuery
-from quotaapi.console.usage_reports import read_usage
+from quotaapi.console.readers.usage_reports import read_usage
+from quotaapi.console.text.display import time_words
 from quotaapi.controllers.manager import run_controllers
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer

@@ -25,7 +25,7 @@ from apis.meta.unstructured import list_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.observe.preflight import NOUNS
 from quotaapi.cli.temporary import CURRENCY
-from quotaapi.console.calls import new_object, path_of
+from quotaapi.console.client.calls import new_object, path_of
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.meter.api_resources import CLUSTERS, METERS
 from quotaapi.meter.inventory.cache import Inventory

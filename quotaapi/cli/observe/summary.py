@@ -7,12 +7,12 @@ from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS
 from apis.meta.types.units import ZERO
 from quotaapi.cli.temporary import CURRENCY
-from quotaapi.console.periods import HOURS_PER_MONTH
+from quotaapi.console.model.periods import HOURS_PER_MONTH
+from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.plugin.ranking import Consumer, amount_column, pending_summary
 from quotaapi.console.plugin.top import of_groups
 from quotaapi.console.plugin.view import View
-from quotaapi.console.usage_reports import UsageQuery
-from quotaapi.console.usage_values import UsageReport
+from quotaapi.console.readers.usage_reports import UsageQuery
 
 SUMMARY_QUERY: Final = UsageQuery(sort_by=COST, limit=10)
 """The query for the report that `print_summary` needs."""

@@ -11,14 +11,14 @@ from apis.garden.v1beta1.reports.groupings import (
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import ReadOnlyObject
-from quotaapi.console.bills import BillQuery, read_bill
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.names import full_name, metric_word
-from quotaapi.console.periods import DayRange
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.usage_reports import UsageQuery, read_usage
+from quotaapi.console.readers.bills import BillQuery, read_bill
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
+from quotaapi.console.text.names import full_name, metric_word
 
 
 async def names(session: Session, metavar: str) -> list[str]:

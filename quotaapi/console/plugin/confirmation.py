@@ -10,13 +10,13 @@ from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.quotadecision import granted_terms
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
-from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.display import terms_words
-from quotaapi.console.grant_effects import increases
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.model.grant_effects import increases
 from quotaapi.console.plugin.request_view import request_row
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.display import terms_words
 
 
 async def confirm(
@@ -32,7 +32,7 @@ async def confirm(
     Raises ConsoleError if `ask` is set and the user doesn't confirm.
     """
     terms = granted_terms(decision, request)
-    quotas = await reader.quotas_for_decision(session, request)
+    quotas = await quota_reader.quotas_for_decision(session, request)
     currency = currency_of(*quotas.applied)
     fields = [*request_row(request, currency).items(), ("To grant", terms_words(terms, currency))]
     for effect in increases(request, terms, quotas.applied):

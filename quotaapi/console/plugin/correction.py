@@ -3,9 +3,9 @@
 from rich.console import Console
 
 from apis.meta.values import Object
-from quotaapi.console import corrections
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.corrections import Change, Effects, effects_of
+from quotaapi.console.client import corrections
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.client.corrections import Change, Effects, effects_of
 from quotaapi.console.plugin.confirmation import agrees
 from quotaapi.console.plugin.report import amount_text, metric_heading
 from quotaapi.console.plugin.session import Session

@@ -4,10 +4,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
-from quotaapi.console.display import time_words
-from quotaapi.console.evictions import read_evictions
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View, note
+from quotaapi.console.readers.evictions import read_evictions
+from quotaapi.console.text.display import time_words
 
 _MAX_ROWS: Final = 20
 """The maximum number of pods that are listed on a terminal."""

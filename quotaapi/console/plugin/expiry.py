@@ -19,11 +19,9 @@ from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row, once_each
-from quotaapi.console.display import time_words
-from quotaapi.console.extension import Bound, bounds_of
-from quotaapi.console.names import full_name
+from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.model.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row, once_each
+from quotaapi.console.model.lifetime_extension import Bound, bounds_of
 from quotaapi.console.plugin.overview import no_access
 from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import (
@@ -35,7 +33,9 @@ from quotaapi.console.plugin.scope import (
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import at_most, counted, time_left
-from quotaapi.console.usage_reports import UsageQuery
+from quotaapi.console.readers.usage_reports import UsageQuery
+from quotaapi.console.text.display import time_words
+from quotaapi.console.text.names import full_name
 from quotaapi.kube.errors import Refused
 
 GRANT: Final = "grant"

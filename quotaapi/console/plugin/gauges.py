@@ -12,10 +12,10 @@ from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
-from quotaapi.console.display import day_text
-from quotaapi.console.limits import AppliedBudget, AppliedLimit
-from quotaapi.console.names import metric_word
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit
 from quotaapi.console.plugin.view import Row, View
+from quotaapi.console.text.display import day_text
+from quotaapi.console.text.names import metric_word
 
 _SHORTEST: Final = 5
 _LONGEST: Final = 20

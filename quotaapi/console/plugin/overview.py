@@ -12,11 +12,7 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuot
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.display import only_warns, unenforced
-from quotaapi.console.division import read_trees
-from quotaapi.console.names import full_name, namespace_and_name, quota_name_of
+from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota_list
 from quotaapi.console.plugin.refusals import mention_recent
@@ -25,7 +21,11 @@ from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View, note
-from quotaapi.console.usage_reports import read_currency
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.division import read_trees
+from quotaapi.console.readers.usage_reports import read_currency
+from quotaapi.console.text.display import only_warns, unenforced
+from quotaapi.console.text.names import full_name, namespace_and_name, quota_name_of
 
 _NAMED_QUOTAS: Final = 3
 """The maximum number of quotas to name in a warning. Any others are only counted."""
@@ -42,7 +42,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
     applied = None if only else cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
     if quotas is None and applied is None:
         raise no_access("quotas", session)
-    listed = await if_allowed(reader.listed_bindings(session, session.namespace))
+    listed = await if_allowed(quota_reader.listed_bindings(session, session.namespace))
     bindings = listed if listed and applied is not None else []
     for warning in binding_warnings(applied or (), bindings):
         note(f"Warning: {warning}")
@@ -118,13 +118,13 @@ async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[Q
 
     Prints a warning for each quota whose usage the user may not read.
     """
-    applied = await reader.namespaces_of(session, quotas)
-    requests = await reader.requests_for(session, quotas) or ()
+    applied = await quota_reader.namespaces_of(session, quotas)
+    requests = await quota_reader.requests_for(session, quotas) or ()
     warn_of_unread(quotas, applied)
     currency = currency_of(*(found[0] for found in applied.values() if found))
     if not currency and any(COST in limited_metrics(quota["spec"]) for quota in quotas):
         currency = await read_currency(session, namespace_and_name(quotas[0]))
-    by_quota = defaultdict[reader.QuotaKey, list[RawQuotaRequest]](list)
+    by_quota = defaultdict[quota_reader.QuotaKey, list[RawQuotaRequest]](list)
     for request in requests:
         by_quota[quota_of(request)].append(request)
     return [
@@ -141,7 +141,7 @@ async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[Q
 async def _print_namespaces(
     session: Session, view: View, applied: Sequence[RawAppliedQuota], bindings: Sequence[Object]
 ) -> None:
-    requests = await reader.listed_requests(session, session.namespace) or ()
+    requests = await quota_reader.listed_requests(session, session.namespace) or ()
     for number, namespace in enumerate(sorted(set(map(own_namespace, applied)))):
         if not session.namespace:
             view.line(("\n" if number else "") + f"In {namespace}:")

@@ -10,12 +10,9 @@ from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import own_namespace
-from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.division import read_trees
-from quotaapi.console.fullness import Fullness, of_namespace
-from quotaapi.console.limits import applied_limits
-from quotaapi.console.names import metric_word, namespace_and_name
+from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.model.fullness import Fullness, of_namespace
+from quotaapi.console.model.limits import applied_limits
 from quotaapi.console.plugin.eviction_table import print_evictions
 from quotaapi.console.plugin.overview import elsewhere, place, read_summaries
 from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota
@@ -26,6 +23,9 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.tree import print_tree
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import suggestion
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.division import read_trees
+from quotaapi.console.text.names import metric_word, namespace_and_name
 from quotaapi.kube.errors import Forbidden
 
 _SCOPES: dict[str, str] = {
@@ -51,7 +51,7 @@ async def find(session: Session, namespace: str, name: str) -> RawAnyQuota:
     applied = {quota_of(quota): quota for quota in listed}
     key = (namespace, name)
     if not namespace:
-        known = {*applied, *map(namespace_and_name, await reader.own_quotas(session))}
+        known = {*applied, *map(namespace_and_name, await quota_reader.own_quotas(session))}
         named = known & {(session.namespace, name)} or {other for other in known if other[1] == name}
         if len(named) != 1:
             hint = suggestion(name, map("/".join, named or known)) or f" {elsewhere(session)}"
@@ -72,7 +72,7 @@ async def describe(session: Session, view: View, quota: RawAnyQuota) -> None:
         quota = cast("RawAppliedQuota", quota)
         key = quota_of(quota)
         currency = currency_of(quota)
-        listed = await reader.listed_requests(session, session.namespace)
+        listed = await quota_reader.listed_requests(session, session.namespace)
         requests = [request for request in listed or () if quota_of(request) == key]
         _print_facts(view, key, quota, "")
         print_each_limit(view, applied_limits([quota]), [quota])

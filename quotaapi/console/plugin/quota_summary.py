@@ -10,13 +10,13 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from quotaapi.console.display import day_text, only_warns, terms_words
-from quotaapi.console.fullness import Fullness, of_quota
-from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
-from quotaapi.console.names import full_name, metric_word
+from quotaapi.console.model.fullness import Fullness, of_quota
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
 from quotaapi.console.plugin import gauges
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import counted
+from quotaapi.console.text.display import day_text, only_warns, terms_words
+from quotaapi.console.text.names import full_name, metric_word
 
 
 @dataclass(frozen=True)

@@ -24,11 +24,11 @@ from apis.garden.v1beta1.common.metric_names import (
     measured,
 )
 from apis.meta.values import ReadOnlyObject
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.names import metric_named, metric_word
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.model.report_values import Amounts
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.words import nearest, suggestion
-from quotaapi.console.report_values import Amounts
+from quotaapi.console.text.names import metric_named, metric_word
 
 NAME: Final = "name"
 """The value of `--sort-by` that sorts by name rather than by a metric."""

@@ -7,18 +7,18 @@ from typing import Final
 from apis.garden.v1beta1.common.fields import Action, some_names
 from apis.garden.v1beta1.reports.refusal import KEPT_DAYS
 from apis.meta.table import age
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.names import metric_word
-from quotaapi.console.periods import DayRange
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import GAP, Row, View, note
-from quotaapi.console.reader import QuotaKey
-from quotaapi.console.refusals import (
+from quotaapi.console.readers.quota_reader import QuotaKey
+from quotaapi.console.readers.refusals import (
     OTHER_WORKLOADS,
     Refusal,
     RefusalQuery,
     read_refusals,
 )
+from quotaapi.console.text.names import metric_word
 
 _RANKED: Final = (
     "namespace",

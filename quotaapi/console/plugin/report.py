@@ -8,19 +8,19 @@ from typing import Final
 from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, rounded_parts
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, counts_as
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_QUOTA
-from quotaapi.console import focus
-from quotaapi.console.bill_values import Bill, BillRow
-from quotaapi.console.bills import BillQuery, later_pages, read_bill, read_quota_bills
-from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.csv_export import csv_text
-from quotaapi.console.display import time_words
-from quotaapi.console.line_items import quantity_decimals
-from quotaapi.console.periods import DayRange
+from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.exports import focus
+from quotaapi.console.exports.csv_export import csv_text
+from quotaapi.console.model.bill_values import Bill, BillRow
+from quotaapi.console.model.line_items import quantity_decimals
+from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.overview import place
 from quotaapi.console.plugin.ranking import TOTAL
 from quotaapi.console.plugin.scope import Choice, chosen_bills
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View, note
+from quotaapi.console.readers.bills import BillQuery, later_pages, read_bill, read_quota_bills
+from quotaapi.console.text.display import time_words
 
 _MAIN_METRICS: Final = (COST, "gpu", *OTHER_ACCELERATORS, "cpu", "memory")
 _CHANGE: Final = "Change"

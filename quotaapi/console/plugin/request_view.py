@@ -6,11 +6,11 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from quotaapi.console import reader
-from quotaapi.console.display import terms_words
-from quotaapi.console.names import full_name, quota_name_of
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, View
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.display import terms_words
+from quotaapi.console.text.names import full_name, quota_name_of
 
 
 def request_row(request: RawQuotaRequest, currency: str) -> Row:
@@ -44,7 +44,7 @@ async def currency_for(session: Session, requests: Sequence[RawQuotaRequest]) ->
     """Returns the server's currency if any of the requests is about money, and otherwise an empty string."""
     for request in requests:
         if COST in limited_metrics(request["spec"]):
-            return currency_of(*(await reader.quotas_for_decision(session, request)).applied)
+            return currency_of(*(await quota_reader.quotas_for_decision(session, request)).applied)
     return ""
 
 

@@ -18,17 +18,17 @@ from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console import reader
-from quotaapi.console.calls import NAME_RULE, ConsoleError, if_allowed, new_object, path_of
-from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable
-from quotaapi.console.names import full_name, metric_word, quota_name_of
+from quotaapi.console.client.calls import NAME_RULE, ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.client.reads import ReportRead
+from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable
 from quotaapi.console.plugin.confirmation import confirm
 from quotaapi.console.plugin.scope import warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import at_most, suggestion
-from quotaapi.console.reader import QuotaKey
-from quotaapi.console.reads import ReportRead
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.quota_reader import QuotaKey
+from quotaapi.console.text.names import full_name, metric_word, quota_name_of
 from quotaapi.kube.errors import Forbidden, NotFound
 
 
@@ -199,10 +199,10 @@ async def read_requests(
     If `here` is true, the QuotaRequests in the session's namespace are included too. Returns None if the user
     has access to neither the quotas nor the namespace's QuotaRequests.
     """
-    own = await reader.listed_requests(session, session.namespace) if here else None
+    own = await quota_reader.listed_requests(session, session.namespace) if here else None
     if own is None and quotas is None:
         return None
-    for_quotas = await reader.requests_for(session, quotas or ())
+    for_quotas = await quota_reader.requests_for(session, quotas or ())
     if for_quotas is None:
         warn_of_unread(quotas or (), ())
     kind = new_object("QuotaRequest")

@@ -11,16 +11,16 @@ from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at
-from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import BillQuery, read_bill, read_quota_bills
-from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.names import full_name, namespace_and_name
+from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.model.bill_values import Bill
+from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
 from quotaapi.console.plugin.words import suggestion
-from quotaapi.console.reader import QuotaKey, quota_in_report
-from quotaapi.console.usage_reports import UsageQuery, read_quota_usages, read_usage
-from quotaapi.console.usage_values import UsageReport
+from quotaapi.console.readers.bills import BillQuery, read_bill, read_quota_bills
+from quotaapi.console.readers.quota_reader import QuotaKey, quota_in_report
+from quotaapi.console.readers.usage_reports import UsageQuery, read_quota_usages, read_usage
+from quotaapi.console.text.names import full_name, namespace_and_name
 from quotaapi.kube.errors import Forbidden
 
 Choice = QuotaKey | LabelSelector | None

@@ -6,11 +6,11 @@ from typing import cast
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import dict_at
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.model.suggestions import SuggestionQuery, Suggestions, suggest
+from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.suggestions import SuggestionQuery, Suggestions, suggest
-from quotaapi.console.usage_reports import UsageQuery, read_usage
-from quotaapi.console.usage_values import UsageReport
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
 
 
 async def read_suggestions(server: Session, cluster: Session, query: SuggestionQuery) -> Suggestions:

@@ -14,8 +14,8 @@ from apis.garden.v1beta1.common.amounts import metric_noun
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_OBJECT, BY_QUOTA, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.capacity import Capacity, read_capacities
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.usage_values import UsageReport, UsageRow
 from quotaapi.console.plugin.overview import no_access, warn_of_unenforced
 from quotaapi.console.plugin.ranking import (
     NAME,
@@ -28,8 +28,8 @@ from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.top_objects import of_objects
 from quotaapi.console.plugin.view import View, note
-from quotaapi.console.usage_reports import UsageQuery, read_usage, usage_scope_of
-from quotaapi.console.usage_values import UsageReport, UsageRow
+from quotaapi.console.readers.capacity import Capacity, read_capacities
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usage, usage_scope_of
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from apis.garden.v1beta1.common.metric_names import COST
-from quotaapi.console.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row
+from quotaapi.console.model.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row
+from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.plugin.ranking import Consumer, Ranking
-from quotaapi.console.usage_values import UsageRow
 
 
 def of_objects(rows: Sequence[UsageRow], here: str) -> list[Ranking]:

@@ -5,9 +5,9 @@ from typing import Final
 
 from apis.garden.v1beta1.common.amounts import metric_noun
 from apis.garden.v1beta1.common.metric_names import COST
-from quotaapi.console.division import Branch, DividedLimit, Tree
-from quotaapi.console.names import metric_word
 from quotaapi.console.plugin.view import Row, View, note
+from quotaapi.console.readers.division import Branch, DividedLimit, Tree
+from quotaapi.console.text.names import metric_word
 
 _AMOUNT_COLUMNS: Final = ("Used", "Allocated", "Overcommitted", "Limit")
 

@@ -4,13 +4,13 @@ from collections.abc import Sequence
 
 from apis.garden.v1beta1.common.amounts import metric_noun
 from apis.garden.v1beta1.common.metric_names import counts_as
-from quotaapi.console.bill_values import Bill
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.names import metric_named
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.plugin.report import amount_text
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, note
-from quotaapi.console.unused_quota import QuotaUse, read_unused
+from quotaapi.console.readers.unused_quota import QuotaUse, read_unused
+from quotaapi.console.text.names import metric_named
 
 
 async def unused_rows(session: Session, bills: Sequence[Bill], word: str) -> list[Row]:

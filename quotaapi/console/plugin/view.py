@@ -8,7 +8,7 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-from quotaapi.console.display import visible
+from quotaapi.console.text.display import visible
 
 Row = Mapping[str, str]
 """A table row, which maps column names to the text of their cells."""

@@ -7,7 +7,7 @@ from difflib import get_close_matches
 from typing import Final
 
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from quotaapi.console.display import END_OF_DAY, is_end_of_day, relative_time
+from quotaapi.console.text.display import END_OF_DAY, is_end_of_day, relative_time
 
 _AS_PRINTED: Final = re.compile(r"([0-9-]{10})(?:[ T]([0-9]{2}:[0-9]{2})(?: UTC)?)?")
 

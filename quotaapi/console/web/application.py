@@ -9,7 +9,7 @@ from urllib.parse import parse_qsl
 from aiohttp import web
 
 from apis.meta.clock import Clock, utc_now
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.web.home import remember_home
 from quotaapi.console.web.live import EVENT_STREAM, StreamLimit, stream
 from quotaapi.console.web.models.tables import Table

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Final
 
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.calls import ConsoleError, path_of
+from quotaapi.console.client.calls import ConsoleError, path_of
 from quotaapi.console.web.visit import Visit, fingerprint
 from quotaapi.kube.kube_api import KubeResponse
 

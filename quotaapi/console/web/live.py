@@ -20,7 +20,7 @@ from typing import Final
 from aiohttp import web
 
 from apis.meta.encoding import codec
-from quotaapi.console.calls import GROUP_PATH
+from quotaapi.console.client.calls import GROUP_PATH
 from quotaapi.console.web.rendering import render
 from quotaapi.console.web.visit import ViewFunction, Visit
 from quotaapi.console.web.visitors import Visitor

@@ -23,27 +23,27 @@ from apis.garden.v1beta1.quotas.budget import unit_suffix
 from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
-from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, WriteUnconfirmed
-from quotaapi.console.display import (
-    amounts_words,
-    estimate_text,
-    relative_time,
-    visible,
-    why_not_enforced,
-)
-from quotaapi.console.faults import faults
-from quotaapi.console.grant_effects import more_text
-from quotaapi.console.limits import (
+from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed
+from quotaapi.console.client.error_messages import faults
+from quotaapi.console.model.grant_effects import more_text
+from quotaapi.console.model.limits import (
     applied_budgets,
     declared_budgets,
     is_requestable,
     tightest_budgets,
     when_spent_text,
 )
-from quotaapi.console.names import full_name, quota_name_of
-from quotaapi.console.usage_reports import read_currency
-from quotaapi.console.usage_values import UsageRow
+from quotaapi.console.model.usage_values import UsageRow
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.usage_reports import read_currency
+from quotaapi.console.text.display import (
+    amounts_words,
+    estimate_text,
+    relative_time,
+    visible,
+    why_not_enforced,
+)
+from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
 from quotaapi.console.web.models.breakdowns import workloads_link
@@ -70,7 +70,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         user = await visit.user()
         await find_home(visit)
         visit.sees_meters = await visit.may("list", "meters")
-        visit.has_profiles = await reader.has_profiles(visit)
+        visit.has_profiles = await quota_reader.has_profiles(visit)
         visit.currency = await read_currency(visit)
         # Rendering can fail too, because templates draw the charts and compute the cells of tables.
         return screen_html(await view(visit), visit, user, live=live)

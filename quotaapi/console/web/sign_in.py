@@ -11,7 +11,7 @@ from urllib.parse import urlencode
 
 from aiohttp import web
 
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.web.rendering import screen_html
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.console.web.visitors import Login, Visitor

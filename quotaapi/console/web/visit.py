@@ -20,9 +20,9 @@ from apis.meta.clock import Clock, utc_now
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError, call, if_readable
-from quotaapi.console.csv_export import csv_text
-from quotaapi.console.reads import Listing, ListRead, Read
+from quotaapi.console.client.calls import ConsoleError, call, if_readable
+from quotaapi.console.client.reads import Listing, ListRead, Read
+from quotaapi.console.exports.csv_export import csv_text
 from quotaapi.console.web.visitors import Visitor
 from quotaapi.console.web.watched_reads import KEEP_SECONDS, WatchedReads
 from quotaapi.kube.errors import KubeError, KubeUnavailable, Unauthorized

@@ -20,7 +20,7 @@ from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.register import BY_PLURAL
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.reads import CORE, Listing, ListRead, Read
+from quotaapi.console.client.reads import CORE, Listing, ListRead, Read
 from quotaapi.console.web.visitors import Visitor
 from quotaapi.kube.errors import Forbidden, KubeError, TooManyRequests
 from quotaapi.kube.kube_api import METADATA_ONLY

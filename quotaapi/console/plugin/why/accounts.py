@@ -21,12 +21,12 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.units import Nanos
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import path_of
-from quotaapi.console.display import unenforced
-from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable, is_shared
+from quotaapi.console.client.calls import path_of
+from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable, is_shared
 from quotaapi.console.plugin.why.lookup import NAMESPACE_TYPE, Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import is_contained, name_of
 from quotaapi.console.plugin.why.verdict import Account, Verdict
+from quotaapi.console.text.display import unenforced
 
 _RESOURCE_QUOTAS: Final = ResourceType("v1", "resourcequotas")
 _MUTATING_WEBHOOKS: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"

@@ -12,8 +12,8 @@ from apis.group import GROUP
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import new_object
-from quotaapi.console.headroom import headroom_of
+from quotaapi.console.client.calls import new_object
+from quotaapi.console.model.headroom import headroom_of
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.manifest import name_of, title_of
 from quotaapi.console.plugin.why.needs import Doubt, Need

@@ -9,13 +9,13 @@ from apis.garden.v1beta1.quotas.refusal_causes import objections_of, shortages_o
 from apis.meta.types.quantity import nanos_of, text_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
-from quotaapi.console.display import time_words
-from quotaapi.console.faults import objections
-from quotaapi.console.names import metric_word
+from quotaapi.console.client.error_messages import objections
 from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.plugin.why.shortages import metric_row, shortage_text
 from quotaapi.console.plugin.why.verdict import EXCEEDED_QUOTA
 from quotaapi.console.plugin.words import counted
+from quotaapi.console.text.display import time_words
+from quotaapi.console.text.names import metric_word
 
 
 def print_review(view: View, status: Object) -> None:

@@ -27,7 +27,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import OBJECTION
 from apis.group import GROUP
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.accounts import read_accounts
 from quotaapi.console.plugin.why.claim_review import is_charged_directly, need_of_charged

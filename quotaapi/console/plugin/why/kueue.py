@@ -2,7 +2,7 @@
 
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import if_readable
+from quotaapi.console.client.calls import if_readable
 from quotaapi.console.plugin.session import Session
 from quotaapi.kube.kueue import DEACTIVATED_LABEL, MESSAGE_ANNOTATION, workloads_path
 from quotaapi.kube.listing import list_all

@@ -7,7 +7,7 @@ from urllib.parse import quote
 from apis.garden.v1beta1.metering.meter import PODS, VOLUME_CLAIMS, meter_name
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError, if_readable
+from quotaapi.console.client.calls import ConsoleError, if_readable
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.manifest import Manifest, group_of, name_of
 from quotaapi.kube.errors import KubeError, Refused

@@ -6,7 +6,7 @@ from admission.meter_pricing.pod_resources import with_default_requests
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.client.calls import ConsoleError
 
 
 def parse_objects(data: bytes, filename: str) -> list[Object]:

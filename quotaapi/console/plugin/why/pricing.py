@@ -33,7 +33,7 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.calls import if_readable, new_object, path_of
+from quotaapi.console.client.calls import if_readable, new_object, path_of
 from quotaapi.console.plugin.why.lookup import Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import name_of
 from quotaapi.console.plugin.why.needs import Doubt, Need

@@ -37,18 +37,18 @@ from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.charged import ChargedObject
-from quotaapi.console.display import why_not_enforced
-from quotaapi.console.evictions import Eviction, Evictions
-from quotaapi.console.grant_effects import more_text
-from quotaapi.console.limits import (
+from quotaapi.console.model.charged import ChargedObject
+from quotaapi.console.model.grant_effects import more_text
+from quotaapi.console.model.limits import (
     AppliedBudget,
     AppliedLimit,
     applied_limits,
     hard_limits,
 )
-from quotaapi.console.names import full_name, quota_name_of
-from quotaapi.console.refusals import Refusal
+from quotaapi.console.readers.evictions import Eviction, Evictions
+from quotaapi.console.readers.refusals import Refusal
+from quotaapi.console.text.display import why_not_enforced
+from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.models.columns import pending_note
 
 WEEK: Final = timedelta(weeks=1)

@@ -7,11 +7,11 @@ from decimal import Decimal
 from apis.garden.v1beta1.common.amounts import PlainUnit, metric_title
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA, BY_WORKLOAD
-from quotaapi.console.bill_values import Bill, BillRow, Correction
-from quotaapi.console.display import day_text
-from quotaapi.console.line_items import LineItem, quantity_decimals
-from quotaapi.console.periods import DayRange
-from quotaapi.console.unused_quota import QuotaUse, UnusedQuota
+from quotaapi.console.model.bill_values import Bill, BillRow, Correction
+from quotaapi.console.model.line_items import LineItem, quantity_decimals
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.readers.unused_quota import QuotaUse, UnusedQuota
+from quotaapi.console.text.display import day_text
 from quotaapi.console.web.models.breakdowns import label_title, workload_cell, workloads_link
 from quotaapi.console.web.models.tables import Cell, ColumnSum, TableColumn, share_column, summed_column
 

@@ -22,9 +22,9 @@ from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, BY_WOR
 from apis.garden.v1beta1.reports.parameters import is_label_filter
 from apis.garden.v1beta1.reports.usagereport import is_group
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.periods import DayRange
-from quotaapi.console.report_values import Report
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.model.report_values import Report
 from quotaapi.console.web.models.tables import Cell
 
 PERIOD_PARAMETERS: Final = ("month", "quarter", "from", "to")

@@ -15,8 +15,8 @@ from datetime import UTC, date, datetime, time, timedelta
 from itertools import pairwise
 from typing import Final
 
-from quotaapi.console.display import day_text
-from quotaapi.console.limits import AppliedBudget
+from quotaapi.console.model.limits import AppliedBudget
+from quotaapi.console.text.display import day_text
 from quotaapi.console.web.models.plot import Plot, Point, Shape, Tooltip, YAxis, level_line
 
 _DAY: Final = timedelta(days=1)

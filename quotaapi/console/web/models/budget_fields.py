@@ -7,7 +7,7 @@ from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.calls import ConsoleError
+from quotaapi.console.client.calls import ConsoleError
 
 _AMOUNTS: Final = "spec.budget.metrics["
 _SETTINGS: Final = ("period", "whenSpent", "gracePeriod")

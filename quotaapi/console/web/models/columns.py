@@ -17,8 +17,8 @@ from apis.garden.v1beta1.common.metric_names import (
     measured,
 )
 from apis.meta.types.quantity import NANOS
-from quotaapi.console.charged import CLUSTER, ChargedObject
-from quotaapi.console.object_reader import ChargedObjects
+from quotaapi.console.model.charged import CLUSTER, ChargedObject
+from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.web.models.tables import Cell, TableColumn, summed_column
 
 T = TypeVar("T")

@@ -11,7 +11,7 @@ from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota, RawQuotaSpec
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import ReadOnlyObject
-from quotaapi.console.limits import when_spent_text
+from quotaapi.console.model.limits import when_spent_text
 from quotaapi.console.web.models.form_fields import selector_text
 
 

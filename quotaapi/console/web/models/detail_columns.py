@@ -8,11 +8,11 @@ from functools import partial
 from apis.garden.v1beta1.common.amounts import PlainUnit, amount_phrase, metric_title
 from apis.garden.v1beta1.common.fields import Action
 from apis.meta.types.times import format_rfc3339
-from quotaapi.console.display import day_text
-from quotaapi.console.evictions import Eviction
-from quotaapi.console.fullness import Fullness
-from quotaapi.console.refusals import OTHER_WORKLOADS, Refusal
-from quotaapi.console.usage_values import UsageRow
+from quotaapi.console.model.fullness import Fullness
+from quotaapi.console.model.usage_values import UsageRow
+from quotaapi.console.readers.evictions import Eviction
+from quotaapi.console.readers.refusals import OTHER_WORKLOADS, Refusal
+from quotaapi.console.text.display import day_text
 from quotaapi.console.web.models.columns import namespace_cell, pending_note
 from quotaapi.console.web.models.tables import Cell, TableColumn
 

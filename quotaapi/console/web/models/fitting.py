@@ -19,8 +19,8 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
 from apis.meta.types.units import spent_during, to_nano_hours
 from apis.meta.values import Object
-from quotaapi.console.headroom import Headroom
-from quotaapi.console.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.model.headroom import Headroom
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
 
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
 """Maps each metric that depends on the machine type to the corresponding field of a CloudProfile's machine type."""

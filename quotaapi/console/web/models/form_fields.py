@@ -22,7 +22,7 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.types.selectors import LabelSelector, label_selector_object
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.calls import NAME_RULE, ConsoleError
+from quotaapi.console.client.calls import NAME_RULE, ConsoleError
 from quotaapi.console.web.models.budget_fields import budget_form, with_budget
 
 Form = Mapping[str, str]

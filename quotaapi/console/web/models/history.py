@@ -17,9 +17,9 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.budget import unit_suffix
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, NanoHours
-from quotaapi.console.bill_values import Bill, BillRow
-from quotaapi.console.display import day_text
-from quotaapi.console.periods import DayRange
+from quotaapi.console.model.bill_values import Bill, BillRow
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.text.display import day_text
 from quotaapi.console.web.models.plot import (
     Plot,
     Point,

@@ -14,9 +14,9 @@ from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO
-from quotaapi.console.bill_values import Bill, PreviousMonth
-from quotaapi.console.display import estimate_text
-from quotaapi.console.periods import HOURS_PER_MONTH, DayRange
+from quotaapi.console.model.bill_values import Bill, PreviousMonth
+from quotaapi.console.model.periods import HOURS_PER_MONTH, DayRange
+from quotaapi.console.text.display import estimate_text
 from quotaapi.console.web.models.plot import Plot, Shape, period_plot, period_points
 
 

@@ -9,9 +9,9 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.display import with_end
-from quotaapi.console.grant_effects import more_text
-from quotaapi.console.names import full_name, quota_name_of
+from quotaapi.console.model.grant_effects import more_text
+from quotaapi.console.text.display import with_end
+from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.models.columns import namespace_cell
 from quotaapi.console.web.models.tables import Cell, TableColumn
 

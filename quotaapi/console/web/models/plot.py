@@ -11,7 +11,7 @@ from decimal import Decimal
 from itertools import count
 from typing import Final, Literal, NamedTuple
 
-from quotaapi.console.periods import DayRange
+from quotaapi.console.model.periods import DayRange
 
 _MAX_INTERVALS: Final = 5
 """The maximum number of intervals between the ticks of the y axis."""

@@ -16,8 +16,8 @@ from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.field_errors import ErrorType
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.names import metric_word
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.text.names import metric_word
 
 PriceRow = Mapping[str, str]
 

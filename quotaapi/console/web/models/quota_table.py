@@ -22,11 +22,11 @@ from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
-from quotaapi.console.bill_values import Bill
-from quotaapi.console.display import day_text, estimate_text
-from quotaapi.console.division import in_tree_order
-from quotaapi.console.limits import AppliedBudget, AppliedLimit, is_shared
-from quotaapi.console.refusals import RefusalCount
+from quotaapi.console.model.bill_values import Bill
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, is_shared
+from quotaapi.console.readers.division import in_tree_order
+from quotaapi.console.readers.refusals import RefusalCount
+from quotaapi.console.text.display import day_text, estimate_text
 from quotaapi.console.web.models.attention import ends_soon
 from quotaapi.console.web.models.columns import NO_QUOTA, pending_note
 from quotaapi.console.web.models.form_fields import selector_text

@@ -23,7 +23,7 @@ from decimal import Decimal
 from typing import Generic, Literal, TypeVar
 
 from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
-from quotaapi.console.display import visible
+from quotaapi.console.text.display import visible
 from quotaapi.console.web.models.paging import PAGE_SIZE, Excerpt, excerpt, matching
 
 T = TypeVar("T")

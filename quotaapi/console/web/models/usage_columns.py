@@ -10,8 +10,8 @@ from operator import attrgetter
 from apis.garden.v1beta1.common.amounts import PlainUnit, metric_title
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.unstructured import text_at
-from quotaapi.console.limits import AppliedLimit
-from quotaapi.console.usage_values import UsageRow
+from quotaapi.console.model.limits import AppliedLimit
+from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.web.models.columns import amount_columns, pending_columns
 from quotaapi.console.web.models.tables import (
     Cell,

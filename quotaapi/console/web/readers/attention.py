@@ -14,18 +14,18 @@ from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
 from apis.garden.v1beta1.quotas.appliedquota import with_currency
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
-from quotaapi.console import object_reader, reader
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.charged import once_each
-from quotaapi.console.evictions import read_evictions
-from quotaapi.console.limits import applied_budgets, is_shared
-from quotaapi.console.names import full_name, namespace_and_name
-from quotaapi.console.object_reader import ChargedObjects
-from quotaapi.console.periods import DayRange
-from quotaapi.console.refusals import Refusal, RefusalQuery, read_refusals
-from quotaapi.console.usage_reports import (
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.charged import once_each
+from quotaapi.console.model.limits import applied_budgets, is_shared
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.readers import object_reader, quota_reader
+from quotaapi.console.readers.evictions import read_evictions
+from quotaapi.console.readers.object_reader import ChargedObjects
+from quotaapi.console.readers.refusals import Refusal, RefusalQuery, read_refusals
+from quotaapi.console.readers.usage_reports import (
     UsageQuery,
 )
+from quotaapi.console.text.names import full_name, namespace_and_name
 from quotaapi.console.web.models import attention
 from quotaapi.console.web.models.attention import MAX_LISTED, Item, Topic
 from quotaapi.console.web.readers.enforcement import MAX_REFUSALS, metered_clusters
@@ -63,14 +63,14 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     """
     now = overview.now
     quotas = [*overview.own, *overview.departments]
-    in_namespaces = await reader.namespaces_of(visit, [quota for quota in quotas if not is_shared(quota)])
+    in_namespaces = await quota_reader.namespaces_of(visit, [quota for quota in quotas if not is_shared(quota)])
     ledgers: list[RawAnyQuota] = [with_currency(quota, visit.currency) for quota in quotas if is_shared(quota)]
     ledgers += (applied for of_quota in in_namespaces.values() for applied in of_quota)
     budgets = applied_budgets(ledgers, now)
     short = {budget.quota_name for budget in budgets if budget.falls_short}
     evictions = await read_evictions(visit, [quota for quota in quotas if full_name(quota) in short])
     pending = {row.name: row.pending for row in overview.rows}
-    requests = await reader.requests_for(visit, overview.own) or []
+    requests = await quota_reader.requests_for(visit, overview.own) or []
     scopes = (UsageQuery(quota=namespace_and_name(quota)) for quota in quotas)
     expiring = await _expiring(visit, scopes if only_own else [UsageQuery()])
     may_bind = await visit.may("create", "secretbindings")
@@ -83,7 +83,7 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
         *attention.warning_items(overview.warnings),
         *attention.request_items(requests, now, visit.currency),
         *attention.expiring_items(expiring.objects, now),
-        *attention.missing_totals(await reader.bindings(visit), quotas, may_bind=may_bind),
+        *attention.missing_totals(await quota_reader.bindings(visit), quotas, may_bind=may_bind),
         *attention.unenforced_items(quotas),
         *attention.meter_items(meters, clusters),
         *attention.device_items(uncontrolled_devices(meters, clusters)),
@@ -99,7 +99,7 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
         *attention.eviction_items(await read_evictions(visit, applied)),
         *attention.budget_items(applied_budgets(applied, now), of_one=True),
         *attention.limit_items(applied, await _latest_refusals(visit, now, visit.home), {}, of_one=True),
-        *attention.request_items(await reader.requests(visit, visit.home), now, visit.currency),
+        *attention.request_items(await quota_reader.requests(visit, visit.home), now, visit.currency),
         *attention.expiring_items(expiring.objects, now),
         *attention.unenforced_items(applied),
     )

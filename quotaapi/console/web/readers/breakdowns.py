@@ -5,9 +5,9 @@ from dataclasses import dataclass
 from typing import Generic
 
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
-from quotaapi.console import reader
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.names import full_name
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.names import full_name
 from quotaapi.console.web.models.breakdowns import Filters, label_title
 from quotaapi.console.web.models.tables import Cell
 from quotaapi.console.web.readers import consumers
@@ -61,12 +61,12 @@ async def choose(visit: Visit, filters: Filters, reports: Sequence[ReportT], plu
     is_unknown = all(report.quota and not report.rows for report in reports)
     if filters.namespace and not filters.quota and is_unknown:
         # Fail if the user may not see the namespace, rather than making it look empty.
-        await reader.quotas_of_namespace(visit, filters.namespace)
+        await quota_reader.quotas_of_namespace(visit, filters.namespace)
     report = consumers.chosen(visit, reports)
     quotas = None
     names_descendants = report.quota and report.group_by == BY_QUOTA
     if names_descendants and not await visit.may("list", plural, report.namespace):
-        quotas = {report.quota, *map(full_name, await reader.own_quotas(visit))}
+        quotas = {report.quota, *map(full_name, await quota_reader.own_quotas(visit))}
     return Breakdown(filters, report, reports, quotas)
 
 
@@ -78,7 +78,7 @@ async def related_pages(visit: Visit, filters: Filters) -> dict[str, str]:
     namespace = filters.namespace
     quota = filters.quota
     if namespace:
-        applied = await if_allowed(reader.quotas_of_namespace(visit, namespace))
+        applied = await if_allowed(quota_reader.quotas_of_namespace(visit, namespace))
         return {"Namespace details": f"/namespaces/{namespace}"} if applied else {}
     if quota:
         owner, _, name = quota.partition("/")

@@ -6,11 +6,11 @@ from datetime import timedelta
 
 from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.v1beta1.common.fields import quota_of
-from quotaapi.console.bills import BillQuery, read_bill
-from quotaapi.console.calls import if_readable
-from quotaapi.console.limits import AppliedBudget
-from quotaapi.console.names import namespace_and_name
-from quotaapi.console.periods import DayRange
+from quotaapi.console.client.calls import if_readable
+from quotaapi.console.model.limits import AppliedBudget
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.readers.bills import BillQuery, read_bill
+from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web.models.budget_chart import BudgetChart, budget_chart
 from quotaapi.console.web.visit import Visit
 

@@ -20,13 +20,13 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuotaSpec, RawAppliedQuota, Raw
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.unstructured import dict_at
-from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import BillQuery, read_bill, scope_of
-from quotaapi.console.calls import if_readable
-from quotaapi.console.headroom import bindings_of
-from quotaapi.console.limits import hard_limits
-from quotaapi.console.names import namespace_and_name, quota_name_of
-from quotaapi.console.periods import DayRange
+from quotaapi.console.client.calls import if_readable
+from quotaapi.console.model.bill_values import Bill
+from quotaapi.console.model.headroom import bindings_of
+from quotaapi.console.model.limits import hard_limits
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.readers.bills import BillQuery, read_bill, scope_of
+from quotaapi.console.text.names import namespace_and_name, quota_name_of
 from quotaapi.console.web.models.history import (
     Chart,
     ChartLine,

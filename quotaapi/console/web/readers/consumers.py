@@ -11,14 +11,14 @@ from typing import Final, TypeVar
 
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, measured
 from apis.garden.v1beta1.reports.groupings import BY_WORKLOAD
-from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import BillQuery, read_bills
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.usage_reports import (
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.bill_values import Bill
+from quotaapi.console.model.usage_values import UsageReport
+from quotaapi.console.readers.bills import BillQuery, read_bills
+from quotaapi.console.readers.usage_reports import (
     read_usage,
     usage_scope_of,
 )
-from quotaapi.console.usage_values import UsageReport
 from quotaapi.console.web.models.columns import main_measure
 from quotaapi.console.web.models.month_chart import MonthChart, month_chart
 from quotaapi.console.web.visit import Visit

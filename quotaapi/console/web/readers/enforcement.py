@@ -5,9 +5,9 @@ from typing import Final
 
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.values import Object
-from quotaapi.console.calls import if_allowed, if_readable
-from quotaapi.console.evictions import MAX_PODS, Eviction, read_evictions
-from quotaapi.console.refusals import Refusal, RefusalQuery, read_refusals
+from quotaapi.console.client.calls import if_allowed, if_readable
+from quotaapi.console.readers.evictions import MAX_PODS, Eviction, read_evictions
+from quotaapi.console.readers.refusals import Refusal, RefusalQuery, read_refusals
 from quotaapi.console.web.models.detail_columns import eviction_columns, refusal_columns
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.visit import Visit

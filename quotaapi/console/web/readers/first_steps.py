@@ -8,7 +8,7 @@ from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import ReadOnlyObject
-from quotaapi.console.calls import if_allowed
+from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.web.models.selections import selected
 from quotaapi.console.web.readers import pickers
 from quotaapi.console.web.visit import Visit

@@ -4,9 +4,9 @@ from collections.abc import Container, Sequence
 
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from quotaapi.console.charged import CLUSTER
-from quotaapi.console.object_reader import charged
-from quotaapi.console.usage_reports import UsageQuery
+from quotaapi.console.model.charged import CLUSTER
+from quotaapi.console.readers.object_reader import charged
+from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.web.models.object_columns import request_columns
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.visit import Visit

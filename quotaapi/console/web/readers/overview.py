@@ -16,15 +16,15 @@ from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import next_month
-from quotaapi.console import reader
-from quotaapi.console.bill_values import Bill
-from quotaapi.console.bills import BillQuery, read_bills
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.limits import AppliedBudget, applied_budgets, applied_limits, declared_budgets
-from quotaapi.console.names import full_name
-from quotaapi.console.refusals import RefusalCount, RefusalQuery, count_by_quota
-from quotaapi.console.usage_reports import UsageQuery, read_usages
-from quotaapi.console.usage_values import UsageReport, UsageRow
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.bill_values import Bill
+from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applied_limits, declared_budgets
+from quotaapi.console.model.usage_values import UsageReport, UsageRow
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.bills import BillQuery, read_bills
+from quotaapi.console.readers.refusals import RefusalCount, RefusalQuery, count_by_quota
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usages
+from quotaapi.console.text.names import full_name
 from quotaapi.console.web.models.columns import NO_QUOTA
 from quotaapi.console.web.models.history import Chart
 from quotaapi.console.web.models.month_chart import MonthChart
@@ -92,7 +92,7 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
         now=now,
         own=own,
         departments=departments,
-        divisible=sorted(set(map("/".join, await reader.divisible_quotas(visit))) - listed.keys()),
+        divisible=sorted(set(map("/".join, await quota_reader.divisible_quotas(visit))) - listed.keys()),
         rows=[row for row in rows if row.name or (not only_own and (row.used or row.spent))],
         choices=bills,
         bill=bill,

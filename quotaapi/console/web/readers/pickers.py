@@ -4,7 +4,7 @@ from apis.garden.v1beta1.common.metric_names import COST, KNOWN, SUPPORTED, cano
 from apis.garden.v1beta1.gardener.workers import providers_in
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.calls import if_allowed
+from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.web.models.selections import NAME_LABEL, Namespaces
 from quotaapi.console.web.visit import Visit
 from quotaapi.kube.errors import KubeError

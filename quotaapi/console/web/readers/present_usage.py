@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from apis.garden.v1beta1.quotas.quota import Scope
 from apis.garden.v1beta1.reports.groupings import LABEL_PREFIX
 from apis.meta.types.names import label_key, label_value
-from quotaapi.console.calls import if_readable
-from quotaapi.console.reader import QuotaKey
-from quotaapi.console.usage_reports import UsageQuery, read_usage
-from quotaapi.console.usage_values import UsageReport, UsageRow
+from quotaapi.console.client.calls import if_readable
+from quotaapi.console.model.usage_values import UsageReport, UsageRow
+from quotaapi.console.readers.quota_reader import QuotaKey
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
 from quotaapi.console.web.models.form_fields import parent_in
 from quotaapi.console.web.visit import Visit
 

@@ -28,12 +28,12 @@ from apis.garden.v1beta1.reports.groupings import (
     Groupings,
 )
 from apis.meta.types.units import ZERO
-from quotaapi.console.bill_export import exported
-from quotaapi.console.bill_values import Bill, BillRow
-from quotaapi.console.bills import BillQuery, read_bill, read_bills
-from quotaapi.console.calls import ConsoleError
-from quotaapi.console.periods import DayRange, period_of, presets
-from quotaapi.console.unused_quota import UnusedQuota, read_unused
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.exports.bill_export import exported
+from quotaapi.console.model.bill_values import Bill, BillRow
+from quotaapi.console.model.periods import DayRange, period_of, presets
+from quotaapi.console.readers.bills import BillQuery, read_bill, read_bills
+from quotaapi.console.readers.unused_quota import UnusedQuota, read_unused
 from quotaapi.console.web.models import bill_columns
 from quotaapi.console.web.models.breakdowns import PERIOD_PARAMETERS, Choice, Filters
 from quotaapi.console.web.models.columns import main_metrics

@@ -21,9 +21,9 @@ from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
-from quotaapi.console.names import full_name, namespace_and_name
+from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.names import full_name, namespace_and_name
 from quotaapi.console.web.models.form_fields import name_in, name_suffix
 from quotaapi.console.web.readers import listings, pickers
 from quotaapi.console.web.visit import Screen, Visit, fingerprint
@@ -75,7 +75,7 @@ class OwnedAccounts:
 
 async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
     """Reads the cloud accounts whose Secrets are in `namespace`, along with their bindings and total quotas."""
-    bindings = await if_allowed(reader.listed_bindings(visit)) or ()
+    bindings = await if_allowed(quota_reader.listed_bindings(visit)) or ()
     bindings = [binding for binding in bindings if secret_of(binding)[0] == namespace]
     quotas: list[RawQuota] = []
     if namespace and not dns1123_subdomain(namespace):
@@ -143,7 +143,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
         return [candidate for candidate in wanted if namespace_and_name(candidate) not in quotas_of(binding)]
 
-    found = await reader.listed_bindings(visit, target_namespace)
+    found = await quota_reader.listed_bindings(visit, target_namespace)
     existing = [
         binding for binding in found if secret_of(binding) == (namespace, secret) and not _is_terminating(binding)
     ]
@@ -191,7 +191,9 @@ async def end_access(visit: Visit) -> Screen:
     namespace = visit.namespace
     account = visit.query.get("account", "")
     found = [
-        binding for binding in await reader.listed_bindings(visit, namespace) if "/".join(secret_of(binding)) == account
+        binding
+        for binding in await quota_reader.listed_bindings(visit, namespace)
+        if "/".join(secret_of(binding)) == account
     ]
     if not (bindings := [binding for binding in found if not _is_terminating(binding)]):
         raise ConsoleError(f"The namespace {namespace} has no access to the account {account}.", 404)
@@ -226,7 +228,9 @@ async def unbind(visit: Visit) -> Screen:
     """Shows the form that removes a quota from a binding, and removes the quota once the user confirms."""
     namespace, kind, name = (visit.query.get(parameter, "") for parameter in ("bindToNamespace", "kind", "binding"))
     quota = visit.namespace, visit.name
-    found = [candidate for candidate in await reader.listed_bindings(visit, namespace) if quota in quotas_of(candidate)]
+    found = [
+        candidate for candidate in await quota_reader.listed_bindings(visit, namespace) if quota in quotas_of(candidate)
+    ]
     by_name = {
         (own_namespace(candidate), candidate["kind"], candidate["metadata"]["name"]): candidate for candidate in found
     }

@@ -19,12 +19,12 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
-from quotaapi.console import object_reader, reader
-from quotaapi.console.calls import ConsoleError, if_allowed, path_of
-from quotaapi.console.charged import NODE, SERVICE, VOLUME, ChargedObject
-from quotaapi.console.extension import Bound, bounds_of, expiration_on
-from quotaapi.console.headroom import headroom_of
-from quotaapi.console.usage_reports import UsageQuery
+from quotaapi.console.client.calls import ConsoleError, if_allowed, path_of
+from quotaapi.console.model.charged import NODE, SERVICE, VOLUME, ChargedObject
+from quotaapi.console.model.headroom import headroom_of
+from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on
+from quotaapi.console.readers import object_reader, quota_reader
+from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.web.models.columns import charged_columns, largest_by
 from quotaapi.console.web.models.form_fields import day_in
 from quotaapi.console.web.models.tables import table
@@ -64,7 +64,7 @@ async def detail(visit: Visit) -> Screen:
     """Shows one Gardener cluster, with its workers, its quotas and the objects that run inside it."""
     namespace = visit.namespace
     name = visit.name
-    applied = (await reader.quotas_of_namespace(visit, namespace)).applied
+    applied = (await quota_reader.quotas_of_namespace(visit, namespace)).applied
     selections = (
         object_reader.CLUSTERS.having("metadata.name", name),
         *(query.having("shootRef.name", name) for query in object_reader.CLAIMS),

@@ -24,11 +24,11 @@ from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console import corrections
-from quotaapi.console.bill_values import Bill, BillRow
-from quotaapi.console.bills import BillQuery, read_bill
-from quotaapi.console.calls import ConsoleError, if_allowed
-from quotaapi.console.periods import DayRange
+from quotaapi.console.client import corrections
+from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.model.bill_values import Bill, BillRow
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.readers.bills import BillQuery, read_bill
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.columns import main_metrics
 from quotaapi.console.web.visit import Screen, Visit

@@ -20,11 +20,11 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, if_allowed, new_object, path_of
-from quotaapi.console.faults import objections
-from quotaapi.console.headroom import Headroom, bindings_of, headroom_of
-from quotaapi.console.limits import AppliedBudget, applied_budgets, applied_limits
+from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object, path_of
+from quotaapi.console.client.error_messages import objections
+from quotaapi.console.model.headroom import Headroom, bindings_of, headroom_of
+from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applied_limits
+from quotaapi.console.readers import quota_reader
 from quotaapi.console.web.models import fitting
 from quotaapi.console.web.models.form_fields import Form, amounts, integer, name_suffix
 from quotaapi.console.web.readers import pickers
@@ -55,7 +55,7 @@ async def cluster(visit: Visit) -> Screen:
     if visit.posted:
         with visit.attempt():
             answer = await _answer(visit, await _described(visit.form), offers)
-    bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace))
+    bindings = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace))
     return Screen("fit", bindings=bindings, offers=offers, **answer)
 
 
@@ -91,7 +91,7 @@ async def plain_amounts(visit: Visit) -> Screen:
     """Shows the form that checks whether given amounts, such as 2 GPUs, would fit within a namespace's quotas."""
     await visit.require("create", "quotareviews", visit.namespace)
     applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
-    bindings = await if_allowed(reader.listed_bindings(visit, visit.namespace)) or ()
+    bindings = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace)) or ()
     names = sorted(set[str]().union(*map(bindings_of, applied)))
     binding = visit.form.setdefault("binding", next(iter(names), ""))
     headroom = headroom_of(applied, binding, bindings)

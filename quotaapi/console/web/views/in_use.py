@@ -26,17 +26,17 @@ from apis.garden.v1beta1.reports.groupings import (
 )
 from apis.garden.v1beta1.reports.usagereport import USAGE_REPORT
 from apis.meta.unstructured import dict_at, list_at
-from quotaapi.console import object_reader, reader
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.charged import CLUSTER
-from quotaapi.console.headroom import headroom_by_binding
-from quotaapi.console.usage_reports import (
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.charged import CLUSTER
+from quotaapi.console.model.headroom import headroom_by_binding
+from quotaapi.console.model.usage_values import UsageReport, UsageRow
+from quotaapi.console.readers import object_reader, quota_reader
+from quotaapi.console.readers.usage_reports import (
     UsageQuery,
     read_usage,
     read_usages,
     usage_scope_of,
 )
-from quotaapi.console.usage_values import UsageReport, UsageRow
 from quotaapi.console.web.models.attention import WEEK
 from quotaapi.console.web.models.breakdowns import Choice, Filters, workload_cell
 from quotaapi.console.web.models.columns import (
@@ -101,7 +101,7 @@ async def _shared(visit: Visit, found: Breakdown[UsageReport]) -> Table[str] | N
     namespace = found.report.namespace
     if not namespace or found.filters.within:
         return None
-    quotas = await if_allowed(reader.quotas_of_namespace(visit, namespace))
+    quotas = await if_allowed(quota_reader.quotas_of_namespace(visit, namespace))
     headrooms = headroom_by_binding(quotas.applied) if quotas else ()
     limits = {(limit.quota_name, limit.metric): limit for headroom in headrooms for limit in headroom.limits}
     return shared_table(namespace, list(limits.values()), visit.query)

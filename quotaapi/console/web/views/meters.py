@@ -10,7 +10,7 @@ from apis.garden.v1beta1.metering.meter_prices import MAX_PRICES
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console.calls import path_of
+from quotaapi.console.client.calls import path_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.price_fields import (
     PriceRow,

@@ -17,12 +17,12 @@ from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console import reader
-from quotaapi.console.calls import new_object, path_of
-from quotaapi.console.division import read_tree
-from quotaapi.console.fullness import in_use, of_quota
-from quotaapi.console.limits import AppliedBudget
-from quotaapi.console.names import namespace_and_name
+from quotaapi.console.client.calls import new_object, path_of
+from quotaapi.console.model.fullness import in_use, of_quota
+from quotaapi.console.model.limits import AppliedBudget
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.division import read_tree
+from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models import selections
 from quotaapi.console.web.models.budget_fields import OTHER_BUDGET, budget_hints
@@ -53,9 +53,9 @@ async def create(visit: Visit) -> Screen:
     """
     visit.form.setdefault("spec.scope", "shared")
     if not visit.posted:
-        quotas = [quota for quota in await reader.own_quotas(visit) if selector_of(quota) is not None]
+        quotas = [quota for quota in await quota_reader.own_quotas(visit) if selector_of(quota) is not None]
         parents = {"/".join(key) for quota in quotas if (key := parent_of(quota))}
-        parents = parents or set(map("/".join, await reader.divisible_quotas(visit)))
+        parents = parents or set(map("/".join, await quota_reader.divisible_quotas(visit)))
         is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
         parent = visit.query.get("parent", min(parents) if is_department_admin else "")
         visit.form[PARENT] = parent
@@ -124,7 +124,7 @@ async def _change(visit: Visit, quota: RawQuota) -> list[str]:
     spec = quota_spec(visit.form, quota["spec"])
     write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
     trial = await write(query=confirming.DRY_RUN)
-    in_namespaces = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    in_namespaces = (await quota_reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     usages = in_namespaces and in_use(in_namespaces)
     effects = [
         *await _selection(visit, quota, trial.body),
@@ -167,8 +167,8 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
         hints = {metric: "" for metric in sorted(named) if metric not in TEAM_METRICS} | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
     namespace = visit.form.get("metadata.namespace", "")
-    quotas = await reader.own_quotas(visit)
-    parents = {*filter(None, map(parent_of, quotas)), *await reader.divisible_quotas(visit)}
+    quotas = await quota_reader.own_quotas(visit)
+    parents = {*filter(None, map(parent_of, quotas)), *await quota_reader.divisible_quotas(visit)}
     parents.update(namespace_and_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SHARED)
     return Screen(
         "quota_form",
@@ -198,7 +198,7 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
 async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
     """Returns the budgets of the quota named in the URL, with their spending so far."""
     quota = cast("RawQuota", await visit.named("quotas"))
-    usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    usages = (await quota_reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     return of_quota(quota, usages, visit.clock(), visit.currency).budgets
 
 

@@ -15,12 +15,12 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.console import reader
-from quotaapi.console.calls import ConsoleError, new_object, path_of
-from quotaapi.console.grant_effects import companions, increases, more_text
-from quotaapi.console.headroom import headroom_by_binding, quota_to_request
-from quotaapi.console.limits import applied_budgets, applied_limits, is_requestable, is_shared
-from quotaapi.console.names import metric_word, namespace_and_name, quota_name_of
+from quotaapi.console.client.calls import ConsoleError, new_object, path_of
+from quotaapi.console.model.grant_effects import companions, increases, more_text
+from quotaapi.console.model.headroom import headroom_by_binding, quota_to_request
+from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable, is_shared
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.names import metric_word, namespace_and_name, quota_name_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.fitting import lacking
 from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form
@@ -37,7 +37,7 @@ async def index(visit: Visit) -> Screen:
     """
     if not (visit.home or await visit.may("list", "quotarequests")):
         return await start.choose(visit)
-    return Screen("requests", requests=listings.table_of_requests(visit, await reader.requests(visit)))
+    return Screen("requests", requests=listings.table_of_requests(visit, await quota_reader.requests(visit)))
 
 
 async def ask(visit: Visit) -> Screen:
@@ -134,7 +134,7 @@ async def decide(visit: Visit) -> Screen:
             effects = await _decide(visit, request, decision, version)
     else:
         visit.form = terms_form(_offered(request))
-    quotas = await reader.quotas_for_decision(visit, request)
+    quotas = await quota_reader.quotas_for_decision(visit, request)
     is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
     may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)
     warnings = await _warnings_as_requested(visit, request) if may_decide else []
@@ -207,9 +207,9 @@ async def _readable_request(visit: Visit) -> RawQuotaRequest:
     try:
         return cast("RawQuotaRequest", await visit.named("quotarequests"))
     except Forbidden:
-        own = map(namespace_and_name, await reader.own_quotas(visit))
-        quotas = sorted({*own, *await reader.divisible_quotas(visit)})
-        for request in await reader.requests_of_quotas(visit, quotas, visit.namespace) or ():
+        own = map(namespace_and_name, await quota_reader.own_quotas(visit))
+        quotas = sorted({*own, *await quota_reader.divisible_quotas(visit)})
+        for request in await quota_reader.requests_of_quotas(visit, quotas, visit.namespace) or ():
             if request["metadata"]["name"] == visit.name:
                 return request
         raise

@@ -9,10 +9,10 @@ from urllib.parse import urlencode
 from apis.garden.v1beta1.wire.common import RawQuotaRef
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import own_namespace, text_at
-from quotaapi.console import object_reader, reader
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.charged import CLUSTER
-from quotaapi.console.usage_reports import UsageQuery, read_usages
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.charged import CLUSTER
+from quotaapi.console.readers import object_reader, quota_reader
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usages
 from quotaapi.console.web.models.columns import (
     charged_columns,
     namespace_cell,
@@ -37,7 +37,7 @@ async def results(visit: Visit) -> Screen:
     clusters = [obj for obj in objects if obj.type == CLUSTER]
     others = [obj for obj in objects if obj.type != CLUSTER]
     owners = Counter(obj.owner for obj in found.objects if obj.type == CLUSTER and obj.owner)
-    requests = matching_rows(request_columns(visit.currency), await reader.requests(visit), words)
+    requests = matching_rows(request_columns(visit.currency), await quota_reader.requests(visit), words)
     return Screen(
         "search",
         words=words,
@@ -71,7 +71,7 @@ async def _namespaces(visit: Visit) -> list[str]:
     """
     reports = await if_allowed(read_usages(visit, UsageQuery())) or ()
     in_use = (row.name for report in reports for row in report.rows)
-    return sorted({*in_use, *map(own_namespace, await reader.bindings(visit))})
+    return sorted({*in_use, *map(own_namespace, await quota_reader.bindings(visit))})
 
 
 async def _quotas(visit: Visit) -> list[Cell]:
@@ -85,7 +85,7 @@ async def _quotas(visit: Visit) -> list[Cell]:
         else None
     )
     cells = {}
-    for quota in (*(applied or ()), *await reader.own_quotas(visit)):
+    for quota in (*(applied or ()), *await quota_reader.own_quotas(visit)):
         reference = cast("RawQuotaRef | None", quota["spec"].get("quotaRef"))
         name = "{namespace}/{name}".format_map(reference or quota["metadata"])
         link = f"/namespaces/{visit.home}" if reference else f"/quotas/{name}"

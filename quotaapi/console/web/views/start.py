@@ -14,9 +14,9 @@ from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
-from quotaapi.console import reader
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.capacity import read_capacities
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.capacity import read_capacities
 from quotaapi.console.web.home import has_rights
 from quotaapi.console.web.models.quota_table import quota_table
 from quotaapi.console.web.readers import attention, consumers, pickers
@@ -43,7 +43,7 @@ async def start(visit: Visit) -> Screen:
         if not visit.home or chosen not in ("", visit.home):
             return await choose(visit)
     namespace = visit.home or chosen
-    quotas = await reader.own_quotas(visit, namespace)
+    quotas = await quota_reader.own_quotas(visit, namespace)
     may_create = await visit.may("create", "quotas", namespace)
     if not visit.everywhere and not may_create:
         applied = cast(

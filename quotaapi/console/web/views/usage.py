@@ -15,24 +15,24 @@ from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console import object_reader, reader
-from quotaapi.console.calls import if_allowed
-from quotaapi.console.charged import ChargedObject
-from quotaapi.console.display import missing_quotas
-from quotaapi.console.division import read_trees
-from quotaapi.console.fullness import Fullness, in_use, of_namespace, of_quota
-from quotaapi.console.headroom import (
+from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.charged import ChargedObject
+from quotaapi.console.model.fullness import Fullness, in_use, of_namespace, of_quota
+from quotaapi.console.model.headroom import (
     active_grants,
     grants_of,
     headroom_by_binding,
     quota_to_request,
 )
-from quotaapi.console.limits import applied_budgets, is_shared, tightest_budgets
-from quotaapi.console.names import namespace_and_name
-from quotaapi.console.object_reader import ChargedObjects
-from quotaapi.console.refusals import RefusalQuery
-from quotaapi.console.usage_reports import UsageQuery
-from quotaapi.console.usage_values import UsageReport
+from quotaapi.console.model.limits import applied_budgets, is_shared, tightest_budgets
+from quotaapi.console.model.usage_values import UsageReport
+from quotaapi.console.readers import object_reader, quota_reader
+from quotaapi.console.readers.division import read_trees
+from quotaapi.console.readers.object_reader import ChargedObjects
+from quotaapi.console.readers.refusals import RefusalQuery
+from quotaapi.console.readers.usage_reports import UsageQuery
+from quotaapi.console.text.display import missing_quotas
+from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web.models.columns import charged_columns, first_order, largest_by
 from quotaapi.console.web.models.detail_columns import namespace_columns
 from quotaapi.console.web.models.object_columns import BINDING_COLUMNS
@@ -56,10 +56,10 @@ async def quota_detail(visit: Visit) -> Screen:
     """Shows one quota, with its usage, its namespaces, its child quotas and its quota requests."""
     quota = await _readable_quota(visit)
     now = visit.clock()
-    usages = (await reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    usages = (await quota_reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     selects = selector_of(quota) is not None
-    bindings = None if selects else await reader.bindings_for(visit, quota)
-    requests = await reader.requests_for(visit, [quota])
+    bindings = None if selects else await quota_reader.bindings_for(visit, quota)
+    requests = await quota_reader.requests_for(visit, [quota])
     fullness = of_quota(quota, usages, now, visit.currency)
     present = await present_usage.of_quota(visit, namespace_and_name(quota))
     scope = UsageQuery(quota=namespace_and_name(quota), sort_by=largest_by(visit.query, "objects"))
@@ -98,7 +98,7 @@ async def _readable_quota(visit: Visit) -> RawQuota:
     try:
         return cast("RawQuota", await visit.named("quotas"))
     except Forbidden:
-        if quota := await reader.quota_in_report(visit, (visit.namespace, visit.name)):
+        if quota := await quota_reader.quota_in_report(visit, (visit.namespace, visit.name)):
             return quota
         raise
 
@@ -140,11 +140,11 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     `namespace` defaults to the namespace in the URL.
     """
     namespace = namespace or visit.namespace
-    seen = await reader.quotas_of_namespace(visit, namespace)
+    seen = await quota_reader.quotas_of_namespace(visit, namespace)
     applied = seen.applied
     complete = seen.complete
-    bindings = await reader.bindings(visit, namespace)
-    requests = await reader.requests(visit, namespace)
+    bindings = await quota_reader.bindings(visit, namespace)
+    requests = await quota_reader.requests(visit, namespace)
     scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "clusters"))
     clusters = await object_reader.charged(visit, scope, [object_reader.CLUSTERS])
     scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "claims"))

@@ -9,8 +9,8 @@ from prometheus_client import REGISTRY
 
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.times import format_rfc3339
-from quotaapi.console.evictions import read_evictions
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.kube.keys import Key
 from tests.builders import a_pod, a_request
 from tests.harness.api import Api, Object

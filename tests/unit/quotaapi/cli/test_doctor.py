@@ -25,7 +25,7 @@ from quotaapi.cli.doctor.state import (
     STORE_CHECK,
     ClusterState,
 )
-from quotaapi.console.hub import HubInfo
+from quotaapi.console.client.hub import HubInfo
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key

@@ -1,0 +1,142 @@
+"""Previews and creates Corrections, for the plugin and the web UI.
+
+A Correction can't be deleted, so it must never be created twice by accident. It therefore always gets a name that
+follows from its content. If a command is run again or a form is submitted again, the server refuses the duplicate.
+"""
+
+import hashlib
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final
+
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.reports.correction import CORRECTION
+from apis.meta.encoding import codec
+from apis.meta.types.quantity import nanos_of
+from apis.meta.unstructured import list_at, text_at
+from apis.meta.values import Object
+from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed, new_object, path_of
+from quotaapi.kube.errors import KubeError
+from quotaapi.kube.kube_api import KubeResponse
+
+Call = Callable[..., Awaitable[KubeResponse]]
+"""Sends an API request as the user: `Session.call` or `Visit.call`."""
+
+NO_QUOTAS: Final = "none"
+"""What users enter instead of quotas, to leave all budgets as they are."""
+
+_HASH_LENGTH: Final = 10
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """How a Correction changes one amount of spending, in nanos of the metric multiplied by hours.
+
+    If the spending is a budget's, `quota` is its quota as `namespace/name`, `hard` is its size, and `period` reads
+    like `a month`.
+    """
+
+    metric: str
+    unit: PlainUnit
+    before: int
+    change: int
+    after: int
+    quota: str
+    period: str
+    hard: int
+
+
+@dataclass(frozen=True, slots=True)
+class Effects:
+    """What the server says that a Correction changes. `subject` reads like `speech in 2026-11`."""
+
+    subject: str
+    booking_date: str
+    spending: Sequence[Change]
+    budgets: Sequence[Change]
+
+
+def quota_references(names: Sequence[str]) -> list[Object]:
+    """Converts names of the form `namespace/name`, or `NO_QUOTAS`, to `spec.quotas`. Raises ConsoleError."""
+    references = []
+    for text in sorted(set(names)) if list(names) != [NO_QUOTAS] else ():
+        namespace, _, name = text.partition("/")
+        if not (namespace and name):
+            raise ConsoleError.at("spec.quotas", f"Enter each quota as NAMESPACE/NAME, or only the word {NO_QUOTAS}.")
+        references.append({"namespace": namespace, "name": name})
+    return references
+
+
+def new_correction(spec: Object, *, name: str = "", token: str = "") -> Object:
+    """Returns a Correction. Unless it has a `name`, the same `spec` and `token` always give it the same name."""
+    digest = hashlib.sha256(codec.encode_sorted([spec, token])).hexdigest()[:_HASH_LENGTH]
+    prefix = "undo" if "undoes" in spec else f"{spec['namespace']}-{spec['date']}"
+    return new_object(CORRECTION.kind, name=name or f"{prefix}-{digest}", spec=spec)
+
+
+async def preview(call: Call, correction: Object) -> KubeResponse:
+    """Sends a Correction as a dry run. Raises KubeError, which is AlreadyExists if it has been created before."""
+    return await call("POST", path_of(CORRECTION.plural), correction, query={"dryRun": "All"})
+
+
+async def create(call: Call, correction: Object) -> Object:
+    """Creates a Correction, and returns the stored object. Raises KubeError.
+
+    If the response is lost, it looks whether the Correction was stored.
+    """
+    name = correction["metadata"]["name"]
+    try:
+        stored: Object = (await call("POST", path_of(CORRECTION.plural), correction)).body
+    except WriteUnconfirmed as lost:
+        found = await find(call, name)
+        if found is not None and is_same(found, correction):
+            return found
+        raise ConsoleError(
+            f"The API server's answer was lost, so the correction {name} may have been stored. "
+            "It is safe to try again with the same values, because it can't be created twice.",
+            lost.status,
+        ) from lost
+    return stored
+
+
+async def find(call: Call, name: str) -> Object | None:
+    """Returns a stored Correction, or None if it can't be read for any reason."""
+    with suppress(KubeError):
+        stored: Object = (await call("GET", path_of(CORRECTION.plural, name=name), None)).body
+        return stored
+    return None
+
+
+def is_same(stored: Object, sent: Object) -> bool:
+    """Reports whether a stored Correction is the one that was sent. The server adds fields to the spec of an undo."""
+    return all(stored["spec"].get(name) == value for name, value in sent["spec"].items())
+
+
+def effects_of(correction: Object) -> Effects:
+    """Reads the status of a stored Correction, or of a dry run."""
+    spec = correction["spec"]
+    is_day = spec["date"].count("-") == 2
+    return Effects(
+        subject=f"{spec['namespace']} {'on' if is_day else 'in'} {spec['date']}",
+        booking_date=correction["status"]["bookingDate"],
+        spending=[_change(item, correction) for item in list_at(correction, "status", "spendingChanges")],
+        budgets=[_change(item, correction) for item in list_at(correction, "status", "budgetChanges")],
+    )
+
+
+def _change(item: Object, correction: Object) -> Change:
+    metric = item["metric"]
+    in_bytes = text_at(correction, "spec", "metrics", metric).endswith("i")
+    quota = item.get("quotaRef")
+    return Change(
+        metric=metric,
+        unit=PlainUnit.of(metric, in_bytes=in_bytes, currency=text_at(correction, "status", "currency")),
+        before=nanos_of(item["before"]),
+        change=nanos_of(item["change"]),
+        after=nanos_of(item["after"]),
+        quota=f"{quota['namespace']}/{quota['name']}" if quota else "",
+        period=Period(item["period"]).phrase if quota else "",
+        hard=nanos_of(item.get("hard", "0")),
+    )

@@ -1,0 +1,93 @@
+"""Converts a bill to the CSV file that the plugin and the web UI export.
+
+Every column of amounts adds up to the bill's total. So there is no row for the total, and a quota's row has only its
+exclusive spending. The cost that includes its children is written as text, which spreadsheets don't add up.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
+from apis.meta.types.units import ZERO, NanoHours, Sums
+from quotaapi.console.model.bill_values import Bill, BillRow, Correction
+from quotaapi.console.model.line_items import LineItem
+from quotaapi.console.model.periods import DayRange
+
+_ITEM_TITLES: Final = ("cluster", "metric", "quantity", "unit", "unit price")
+_CORRECTION_TITLES: Final = ("correction", "corrected period", "reason", "created by")
+
+
+def exported(bill: Bill) -> list[list[str]]:
+    """Returns a bill as spreadsheet rows, starting with a header. Each metric has a column of plain numbers."""
+    rows = [row for row in bill.rows if any(row.spent.values()) or row.item]
+    counted = rows
+    prefix = ""
+    if bill.group_by == BY_QUOTA:
+        rows += _unassigned(bill)
+        counted = _exclusive(bill, rows)
+        prefix = "exclusive "
+    units = bill.main_units
+    titles = [f"{prefix}{metric} {unit.name_over_time}".strip() for metric, unit in units.items()]
+    lines = [["from", "to", bill.group_by, *_detail_titles(bill), *titles, *_CORRECTION_TITLES]]
+    # One team can use thousands of metric names, so the cells that are zero are formatted only once.
+    zeros = {metric: _amount_cell(0, unit) for metric, unit in units.items()}
+    for row, part in zip(rows, counted, strict=True):
+        days = (DayRange(row.day, row.day) if row.day else bill.period).parameters.values()
+        amounts = zeros | {
+            metric: _amount_cell(part.shown(metric), units[metric]) for metric in part.spent if metric in zeros
+        }
+        lines.append([*days, row.name, *_details(bill, row), *amounts.values(), *_correction_cells(row.correction)])
+    if "gaps" in bill.body:
+        for line, cell in zip(lines, ("gaps", *map(bill.gaps_of, rows)), strict=True):
+            line.append(cell)
+    return lines
+
+
+def _unassigned(bill: Bill) -> list[BillRow]:
+    """Returns a row for what no quota covers in namespaces whose quotas have bindings, if there is any."""
+    rest = Sums(bill.total.spent)
+    for row in bill.rows:
+        rest.subtract(row.exclusive)
+    return [BillRow("", {}, ZERO, {}, {}, exclusive=rest)] if any(rest.values()) else []
+
+
+def _exclusive(bill: Bill, rows: Sequence[BillRow]) -> list[BillRow]:
+    costs = rounded_parts([row.exclusive.get(COST, ZERO) for row in rows], bill.unit(COST).nanos // 100)
+    return [
+        replace(row, spent=row.exclusive, rounded_cost=NanoHours(cost)) for row, cost in zip(rows, costs, strict=True)
+    ]
+
+
+def _detail_titles(bill: Bill) -> Sequence[str]:
+    if bill.group_by == BY_NAMESPACE:
+        return [LABEL_PREFIX + key for key in bill.billing_labels]
+    if bill.group_by == BY_QUOTA:
+        return ["parent", "with children and overlaps"]
+    return _ITEM_TITLES if bill.group_by == BY_ITEM else ()
+
+
+def _details(bill: Bill, row: BillRow) -> Sequence[str]:
+    if bill.group_by == BY_NAMESPACE:
+        return [row.labels.get(key, "") for key in bill.billing_labels]
+    if bill.group_by == BY_QUOTA:
+        return [row.parent, f"cost {_amount_cell(row.rounded_cost, bill.unit(COST))}" if COST in row.spent else ""]
+    return _item_cells(row.item) if bill.group_by == BY_ITEM else ()
+
+
+def _amount_cell(nanos: int, unit: PlainUnit) -> str:
+    return format(unit.number(nanos), ".2f" if unit.is_money else "f")
+
+
+def _item_cells(item: LineItem | None) -> list[str]:
+    if item is None:
+        return [""] * len(_ITEM_TITLES)
+    return [item.cluster, item.metric, f"{item.quantity:f}", item.unit, item.price_text]
+
+
+def _correction_cells(correction: Correction | None) -> list[str]:
+    if correction is None:
+        return [""] * len(_CORRECTION_TITLES)
+    return [correction.name, correction.period.name, correction.reason, correction.created_by]

@@ -1,0 +1,155 @@
+"""Converts a bill to FOCUS 1.2, the FinOps Foundation's format for cost data.
+
+Each row is one line item of one namespace on one day, or one correction. Costs are exact rather than rounded
+to cents, so that the rows of any number of pages add up to the bill's total. End times are exclusive in
+FOCUS, so the row for 1 May ends at 00:00 on 2 May.
+
+A correction is an `Adjustment`. Its billing period is the month in which it was made, and its charge period is the
+day or month that was wrong. `InvoiceId` is always null, because quotaapi issues no payable invoices.
+"""
+
+from collections.abc import Iterator
+from datetime import date, timedelta
+from decimal import Decimal
+from typing import Final
+
+from apis.garden.v1beta1.common.amounts import decimal_text
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.meta.encoding import codec
+from apis.meta.types.times import month_around
+from quotaapi.console.model.bill_values import Bill, BillRow, Correction
+from quotaapi.console.model.line_items import LineItem
+
+COLUMNS: Final = (
+    "BilledCost",
+    "BillingAccountId",
+    "BillingAccountName",
+    "BillingCurrency",
+    "BillingPeriodEnd",
+    "BillingPeriodStart",
+    "ChargeCategory",
+    "ChargeClass",
+    "ChargeDescription",
+    "ChargeFrequency",
+    "ChargePeriodEnd",
+    "ChargePeriodStart",
+    "ContractedCost",
+    "ContractedUnitPrice",
+    "EffectiveCost",
+    "InvoiceId",
+    "InvoiceIssuerName",
+    "ListCost",
+    "ListUnitPrice",
+    "PricingQuantity",
+    "PricingUnit",
+    "ProviderName",
+    "PublisherName",
+    "ServiceCategory",
+    "ServiceName",
+    "ServiceSubcategory",
+    "SubAccountId",
+    "SubAccountName",
+    "Tags",
+    "x_Cluster",
+    "x_Metric",
+    "x_NodeLabels",
+    "x_CorrectionName",
+    "x_CorrectionCreatedBy",
+    "x_Gaps",
+)
+
+_PROVIDER: Final = "quotaapi"
+
+
+def focus_rows(page: Bill, currency: str) -> Iterator[list[str | None]]:
+    """Converts the rows of a bill to FOCUS rows. Rows with neither a cost nor a price are skipped.
+
+    The cells of each row are in the order of `COLUMNS`. None represents a null.
+
+    `page` is one page of a bill. The bill must be grouped by item and by day. `currency` is an ISO 4217
+    code.
+    """
+    for row in page.rows:
+        if row.day is not None and (row.item or COST in row.spent):
+            cells = _common_cells(row, row.day, currency) | _charge_cells(row, row.day)
+            if gaps := page.gaps_of(row):
+                cells["x_Gaps"] = gaps
+            yield [cells.get(column) for column in COLUMNS]
+
+
+def _common_cells(row: BillRow, day: date, currency: str) -> dict[str, str]:
+    cost = _cost(row)
+    namespace = row.correction.namespace if row.correction else row.namespace
+    month, next_month = month_around(day)
+    cells = {
+        # There are no discounts, so all four kinds of cost are the same.
+        **dict.fromkeys(("BilledCost", "ContractedCost", "EffectiveCost", "ListCost"), cost),
+        **dict.fromkeys(("BillingAccountId", "BillingAccountName"), _PROVIDER),
+        **dict.fromkeys(("InvoiceIssuerName", "ProviderName", "PublisherName"), _PROVIDER),
+        **dict.fromkeys(("SubAccountId", "SubAccountName"), namespace),
+        "BillingCurrency": currency,
+        "BillingPeriodStart": _midnight(month),
+        "BillingPeriodEnd": _midnight(next_month),
+        "ChargePeriodStart": _midnight(day),
+        "ChargePeriodEnd": _midnight(day + timedelta(days=1)),
+        "ServiceCategory": "Compute",
+        "ServiceSubcategory": "Containers",
+        "ServiceName": "Kubernetes",
+    }
+    if row.labels:
+        cells["Tags"] = codec.encode(dict(row.labels)).decode()
+    return cells
+
+
+def _charge_cells(row: BillRow, day: date) -> dict[str, str]:
+    """Returns the FOCUS cells whose values depend on whether the row is a line item or a correction."""
+    if row.correction:
+        return _correction_cells(row.correction, day)
+    # FOCUS requires a quantity and a price for all usage, so cost without a listed price counts as one unit.
+    item = row.item or LineItem("", "", {}, Decimal(1), "Units", Decimal(_cost(row)))
+    # These two costs must be exactly the product. The billed cost can differ from it by a tiny fraction of a
+    # cent, because each object's hourly cost is rounded to nine decimals.
+    product = _decimal(item.quantity * item.unit_price)
+    cells = {
+        **dict.fromkeys(("ContractedCost", "ListCost"), product),
+        **dict.fromkeys(("ContractedUnitPrice", "ListUnitPrice"), item.price_text),
+        "ChargeCategory": "Usage",
+        "ChargeFrequency": "Usage-Based",
+        "ChargeDescription": row.name,
+        "PricingQuantity": _decimal(item.quantity),
+        "PricingUnit": item.unit.replace(" hours", "-Hours"),
+        "x_Cluster": item.cluster,
+        "x_Metric": item.metric,
+        "x_NodeLabels": codec.encode(dict(item.node_labels)).decode() if item.node_labels else "",
+    }
+    return {column: text for column, text in cells.items() if text}
+
+
+def _correction_cells(correction: Correction, booked: date) -> dict[str, str]:
+    cells = {
+        "ChargeCategory": "Adjustment",
+        "ChargeFrequency": "One-Time",
+        "ChargeDescription": f"Correction: {correction.reason}",
+        "ChargePeriodStart": _midnight(correction.period.first),
+        "ChargePeriodEnd": _midnight(correction.period.last + timedelta(days=1)),
+        "x_CorrectionName": correction.name,
+        "x_CorrectionCreatedBy": correction.created_by,
+    }
+    # FOCUS reserves this class for corrections to an earlier billing period.
+    if correction.period.first < booked.replace(day=1):
+        cells["ChargeClass"] = "Correction"
+    return cells
+
+
+def _cost(row: BillRow) -> str:
+    return decimal_text(row.spent.get(COST, 0), is_money=True)
+
+
+def _decimal(number: Decimal) -> str:
+    """Formats a number with a decimal point, without which importers would take its column for integers."""
+    text = f"{number.normalize():f}"
+    return text if "." in text else f"{text}.0"
+
+
+def _midnight(day: date) -> str:
+    return f"{day}T00:00:00Z"

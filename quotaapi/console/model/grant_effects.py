@@ -1,0 +1,165 @@
+"""Describes what would happen if a quota request were granted.
+
+It says how the namespace's limits would change, and whether the namespace's other quotas have enough
+headroom.
+
+The web UI and the plugin show the same sentences before an administrator decides. Only the server can tell
+whether a grant overcommits a parent quota, so the web UI and the plugin also show the warnings from a dry
+run.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from apis.garden.v1beta1.common.amounts import (
+    in_one_unit,
+    metric_noun,
+    metric_title,
+    parsed_nanos,
+    readable,
+)
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
+from apis.garden.v1beta1.quotas.budget import budget_metrics, unit_suffix
+from apis.garden.v1beta1.quotas.quotarequest import is_granted
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.console.model.headroom import bindings_of
+from quotaapi.console.model.limits import AppliedLimit, applied_limits
+from quotaapi.console.text.names import metric_word, quota_name_of
+
+
+@dataclass(frozen=True, slots=True)
+class OtherLimit:
+    """A sentence about another quota's limit on the requested metric.
+
+    `enough` is true if that other quota would let the namespace use the whole grant.
+    """
+
+    text: str
+    enough: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Increase:
+    """The effect of a grant on one limit, budget or cluster lifetime. An example of `text` is "8 more: 12 to 20"."""
+
+    subject: str
+    text: str
+    used: str
+    other_limits: Sequence[OtherLimit]
+
+    @property
+    def usable(self) -> bool:
+        """Reports whether the namespace could use all of the raised limit today, without another quota refusing it."""
+        return all(other.enough for other in self.other_limits)
+
+
+def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppliedQuota]) -> list[Increase]:
+    """Returns the effects of granting `terms` for a quota request.
+
+    If the request was granted before, the new terms are treated as replacing that grant. `applied` are the
+    AppliedQuotas of the request's namespace. Terms that the API would reject are left out.
+    """
+    quota = next((candidate for candidate in applied if quota_of(candidate) == quota_of(request)), None)
+    if quota is None:
+        return []
+    others = companions(quota, applied)
+    earlier = request["status"]["granted"] if is_granted(request) else {}
+    found = []
+    for limits_of, path in (
+        (applied_limits, ("metrics",)),
+        (_budgets_as_limits, ("budget", "metrics")),
+    ):
+        asked = _nanos(terms, path)
+        replaced = _nanos(earlier, path)
+        for own in limits_of([quota]):
+            if more := asked.get(own.metric):
+                before = own.limit.nanos - replaced.get(own.metric, 0)
+                same = [limit for limit in limits_of(others) if limit.metric == own.metric]
+                found.append(_increase(own, before, more, same, is_budget="budget" in path))
+    days = terms.get("additionalLifetimeDays")
+    now = quota["status"].get("clusterLifetimeDays")
+    if days and now:
+        before = now - earlier.get("additionalLifetimeDays", 0)
+        other_limits = list(_shorter_lifetimes(others, before + days))
+        found.append(Increase("days of lifetime", f"{days} more: {before} to {before + days}", "", other_limits))
+    return found
+
+
+def companions(quota: RawAppliedQuota, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
+    """Returns the other quotas in `applied` that an object could count against together with `quota`.
+
+    An object that fits into `quota` can still be refused by one of them. A quota is only left out if both it
+    and `quota` apply through bindings, and they have no binding in common.
+    """
+    own = bindings_of(quota)
+    return [
+        other
+        for other in applied
+        if quota_of(other) != quota_of(quota) and (not own or not bindings_of(other) or own & bindings_of(other))
+    ]
+
+
+def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
+    """Formats the terms of a quota request as increases, as in "2 more GPUs, 14 more days of lifetime"."""
+    metrics = dict_at(terms, "metrics")
+    budget = dict_at(terms, "budget", "metrics")
+    parts = []
+    for name, amount in sorted(metrics.items()):
+        noun = metric_noun(name, metrics)
+        singular = amount == "1" and metric_title(name) != name
+        parts.append(f"{readable(name, amount)} more {noun.removesuffix('s') if singular else noun}")
+    for name, amount in sorted(budget.items()):
+        if name == COST:
+            parts.append(f"{readable(COST, amount)}{unit_suffix(COST, currency)} more budget")
+        else:
+            parts.append(f"{amount} more {metric_noun(name, budget, 'hours')}")
+    if days := terms.get("additionalLifetimeDays"):
+        parts.append(f"{days} more {'day' if days == 1 else 'days'} of lifetime")
+    return ", ".join(parts)
+
+
+def _budgets_as_limits(quotas: Iterable[RawAppliedQuota]) -> list[AppliedLimit]:
+    """Converts the quotas' budgets to AppliedLimits, treating the amount spent as the usage."""
+    return [
+        AppliedLimit(quota, name, Quantity.parse(entry["hard"]), nanos_of(entry["spent"]))
+        for quota in quotas
+        for name, entry in sorted(budget_metrics(quota, "status").items())
+    ]
+
+
+def _increase(
+    own: AppliedLimit, before: int, more: int, others: Sequence[AppliedLimit], *, is_budget: bool
+) -> Increase:
+    after = Quantity(before + more, own.limit.format if before else format_of(own.metric))
+    new, old, added, used = in_one_unit(own.name, after, before, more, own.used_nanos)
+    added_nanos = max(0, after.nanos - own.used_nanos)
+    unit = "" if own.metric == COST else " in hours"
+    subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
+    text = f"{added} more: {old} to {new}{' for the whole quota' if own.shared else ''}"
+    return Increase(subject, text, used, [_other_limit(other, added_nanos) for other in others])
+
+
+def _other_limit(other: AppliedLimit, added_nanos: int) -> OtherLimit:
+    hard, _, left, wanted = other.texts(added_nanos)
+    name = f"{'the shared total' if other.shared else 'the quota'} {other.quota_name}"
+    if added_nanos <= other.left_nanos:
+        return OtherLimit(f"At present, {name} has {left} of {hard} left.", enough=True)
+    text = f"Not enough quota: the namespace could use {wanted} more, but {name} has {left} of {hard} left."
+    return OtherLimit(text, enough=False)
+
+
+def _shorter_lifetimes(others: Sequence[RawAppliedQuota], days: int) -> Iterator[OtherLimit]:
+    for quota in others:
+        if (most := quota["status"].get("clusterLifetimeDays", days)) < days:
+            name = quota_name_of(quota)
+            yield OtherLimit(f"The quota {name} still deletes clusters after {most} days.", enough=False)
+
+
+def _nanos(terms: ReadOnlyObject, path: Sequence[str]) -> dict[str, int]:
+    amounts = dict_at(terms, *path).items()
+    return {canonical_name(metric): parsed_nanos(text) or 0 for metric, text in amounts}

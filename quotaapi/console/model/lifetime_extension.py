@@ -1,0 +1,62 @@
+"""Computes how far a Shoot's expiration can be extended, following the rules in `admission.shoots.lifetimes`."""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, date, datetime
+
+from admission.shoots.budget_expiration import annotations_of, deadlines_of
+from admission.shoots.lifetimes import end_of_life
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
+from quotaapi.console.model.headroom import bindings_of
+
+
+@dataclass(frozen=True, slots=True)
+class Bound:
+    """The latest expiration time that a quota allows for a Shoot.
+
+    A quota can set this time in two ways:
+
+    * It has a maximum cluster lifetime. `days` is then that lifetime.
+    * It has `whenSpent: Expire`, and its budget is spent. `days` is then 0.
+
+    A user can extend a Shoot beyond this time if they have permission to update the quota.
+    """
+
+    quota: tuple[str, str]
+    latest: datetime
+    days: int = 0
+
+
+def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
+    """Returns the upper bounds on a Shoot's expiration time, earliest first. `applied` are its namespace's
+    AppliedQuotas.
+    """
+    annotations = annotations_of(shoot)
+    began = parse_rfc3339(shoot["metadata"]["creationTimestamp"])
+    with suppress(ValueError):
+        began = min(began, parse_rfc3339(annotations.get(CREATION_TIME, "")))
+    binding = text_at(shoot, "spec", "cloud", "secretBindingRef", "name")
+    budgets = [Bound(quota, deadline) for quota, deadline in deadlines_of(annotations).items()]
+    lifetimes = [
+        Bound(quota_of(applied_quota), end_of_life(began, days).astimezone(UTC), days)
+        for applied_quota in applied
+        if binding in bindings_of(applied_quota) and (days := applied_quota["status"].get("clusterLifetimeDays"))
+    ]
+    return sorted([*budgets, *lifetimes], key=lambda bound: bound.latest)
+
+
+def expiration_on(day: date, expires: datetime, bound: Bound | None) -> datetime:
+    """Returns the new expiration time for a Shoot that is extended until `day`.
+
+    Normally only the date changes. A Shoot that `expires` at 14:00 will expire at 14:00 on `day`. If `day` is
+    the last day that `bound` allows, the result is the latest allowed time instead.
+    """
+    if bound is not None and bound.latest.date() == day:
+        return bound.latest
+    return datetime.combine(day, expires.astimezone(UTC).timetz())

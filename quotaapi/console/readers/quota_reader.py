@@ -1,0 +1,296 @@
+"""Reads quotas and their usage for the web UI and the plugin, in whichever way the user's permissions allow.
+
+Usage comes from only two sources. An AppliedQuota shows a quota as one namespace sees it. A UsageReport
+describes the usage of one quota, and who is responsible for it.
+
+Team members and cluster operators can list a namespace's AppliedQuotas, QuotaRequests and bindings directly.
+(A binding gives the namespace access to a cloud account, subject to quotas.) A quota owner might have no
+permissions in that namespace. They then get the same data from the subresources of their quotas.
+
+An empty `namespace` means all namespaces. All functions can raise KubeError.
+"""
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
+from typing import Protocol, TypeVar, cast
+
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_of
+from apis.garden.v1beta1.register import DIVISIBLE_QUOTA, QUOTA_USAGE
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.garden.v1beta1.wire.usagereport import RawUsageRow
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.console.client.calls import if_allowed, if_readable, path_of
+from quotaapi.console.client.reads import Caller, Listing, ListRead, Read, ReportRead
+from quotaapi.console.text.names import namespace_and_name
+from quotaapi.kube.errors import Forbidden
+
+_ObjectT = TypeVar("_ObjectT", bound=ReadOnlyObject)
+
+QuotaKey = tuple[str, str]
+"""The namespace and the name of a quota."""
+
+
+class Asker(Protocol):
+    """A user's access to the API, implemented by the web UI's `Visit` and the plugin's `Session`.
+
+    `everywhere` is true if the user is looking at all namespaces. Otherwise, `home` is their namespace, if
+    that is known.
+    """
+
+    @property
+    def visitor(self) -> Caller: ...
+
+    @property
+    def home(self) -> str: ...
+
+    @property
+    def everywhere(self) -> bool: ...
+
+    async def fetch(self, read: Read) -> Listing:
+        """Performs a read. The caller must not modify the result."""
+
+    async def items(self, plural: str, namespace: str = "", selector: str = "") -> list[Object]: ...
+
+
+@dataclass(frozen=True, slots=True)
+class NamespaceQuotas:
+    """The AppliedQuotas of one namespace. If `complete` is false, quotas that the user can't see may apply too."""
+
+    applied: Sequence[RawAppliedQuota]
+    complete: bool
+
+    @property
+    def caveat(self) -> str:
+        """A warning that other quotas may apply too, or "" if the list is complete.
+
+        It is shown to an administrator who is about to decide a quota request.
+        """
+        if self.complete:
+            return ""
+        if self.applied:
+            return "Other quotas that you can't see may also apply to this namespace."
+        return "You can't see the namespace's quotas, so check separately that the shared total allows this increase."
+
+
+async def has_profiles(asker: Asker) -> bool:
+    """Reports whether the installation has CloudProfiles, which list the machine types for Shoots.
+
+    Without CloudProfiles, users aren't shown anything about Shoots.
+
+    Normally everyone may list CloudProfiles. If this user may not, the function guesses: it returns true if
+    the user can see any binding to a cloud account.
+    """
+    found = await if_allowed(asker.fetch(ListRead(asker.visitor, "cloudprofiles", limit=1)))
+    return bool(found.items if found else await bindings(asker, asker.home))
+
+
+async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
+    """Returns the Quotas in `namespace`, or an empty list if the user may not list them.
+
+    If no namespace is given, the user's home namespace is used. If `asker.everywhere` is set, the default is
+    all namespaces instead.
+    """
+    if not (namespace or asker.everywhere or asker.home):
+        return []
+    return (
+        cast(
+            "list[RawQuota] | None",
+            await if_allowed(asker.items("quotas", namespace or asker.home)),
+        )
+        or []
+    )
+
+
+async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
+    """Returns the quotas under which a department admin may create child quotas.
+
+    The result is empty if the user may list quotas in all namespaces. Such a user can find these quotas in
+    that list.
+    """
+    if asker.everywhere or not asker.home:
+        return []
+    read = ListRead(asker.visitor, DIVISIBLE_QUOTA.plural, asker.home, watched=False)
+    found = await if_allowed(asker.fetch(read))
+    references = [item["quotaRef"] for item in found.items] if found else []
+    return [(reference["namespace"], reference["name"]) for reference in references]
+
+
+async def _of_quotas(
+    asker: Asker, quotas: Iterable[QuotaKey], subresource: str, **parameters: str
+) -> dict[QuotaKey, list[Object]]:
+    """Reads all pages of a subresource of each quota. A quota is left out if that is forbidden or not found."""
+    given = tuple((name, value) for name, value in parameters.items() if value)
+    found = {}
+    for key in quotas:
+        path = f"{path_of('quotas', *key)}/{subresource}"
+        read = ReportRead(asker.visitor, path, given, all_pages=True)
+        if listing := await if_readable(asker.fetch(read)):
+            found[key] = listing.items
+    return found
+
+
+async def _namespace_rows(
+    asker: Asker, quotas: Iterable[QuotaKey], namespace: str = ""
+) -> dict[QuotaKey, list[RawUsageRow]]:
+    """Returns the usage of each quota by namespace, leaving out the quotas whose usage the user may not read."""
+    found = await _of_quotas(asker, quotas, "usage", groupBy=BY_NAMESPACE, namespace=namespace)
+    return {key: [row for page in pages for row in page["rows"]] for key, pages in found.items()}
+
+
+async def quota_in_report(asker: Asker, quota: QuotaKey) -> RawQuota | None:
+    """Returns the copy of a Quota that is included in its UsageReport.
+
+    This is for users who may read the report, but not the Quota itself. Returns None if the user may not read
+    the report either.
+    """
+    found = await _of_quotas(asker, [quota], "usage", groupBy=BY_QUOTA)
+    rows = (row for page in found.get(quota, ()) for row in page["rows"])
+    return next((row["quota"] for row in rows if row["name"] == "/".join(quota)), None)
+
+
+def _applied_quotas(*reports: Sequence[RawUsageRow]) -> list[RawAppliedQuota]:
+    return [row["appliedQuota"] for rows in reports for row in rows if "appliedQuota" in row]
+
+
+async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
+    """Returns a namespace's AppliedQuotas. Raises Forbidden if the user may not see any."""
+    try:
+        return NamespaceQuotas(
+            cast("list[RawAppliedQuota]", await asker.items("appliedquotas", namespace)),
+            complete=True,
+        )
+    except Forbidden:
+        own = map(namespace_and_name, await own_quotas(asker))
+        found = await _namespace_rows(asker, sorted({*own, *await divisible_quotas(asker)}), namespace)
+        if not any(found.values()):
+            raise
+    return NamespaceQuotas(_applied_quotas(*found.values()), complete=False)
+
+
+async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> NamespaceQuotas:
+    """Returns the AppliedQuotas to consider when deciding a quota request.
+
+    Normally these are all AppliedQuotas in the request's namespace. If the user may not list them, the result
+    is marked as incomplete. It then contains only the quota that the request asks to raise, and any quotas
+    that are listed in the same binding as that quota.
+    """
+    namespace = own_namespace(request)
+    asked = quota_of(request)
+    if (listed := await if_allowed(asker.items("appliedquotas", namespace))) is not None:
+        return NamespaceQuotas(cast("list[RawAppliedQuota]", listed), complete=True)
+    named = await _reported_bindings(asker, [asked], namespace) or ()
+    others = {key for binding in named for key in quotas_of(binding)}
+    found = await _namespace_rows(asker, sorted({asked, *others}), namespace)
+    return NamespaceQuotas(_applied_quotas(*found.values()), complete=False)
+
+
+async def namespaces_of(asker: Asker, quotas: Sequence[RawQuota]) -> dict[QuotaKey, list[RawAppliedQuota]]:
+    """Returns each Quota's AppliedQuotas from all namespaces. A Quota is left out if the user may not read
+    its usage.
+    """
+    found: dict[QuotaKey, list[RawAppliedQuota]] = {namespace_and_name(quota): [] for quota in quotas}
+    read = ListRead(asker.visitor, "appliedquotas", "", _referring_to(found), follows=QUOTA_USAGE.plural)
+    if not quotas:
+        return found
+    if (listed := await if_allowed(asker.fetch(read))) is None:
+        reported = await _namespace_rows(asker, found)
+        return {key: _applied_quotas(rows) for key, rows in reported.items()}
+    for applied in cast("list[RawAppliedQuota]", listed.items):
+        found.get(quota_of(applied), []).append(applied)
+    return found
+
+
+async def listed_requests(asker: Asker, namespace: str = "", selector: str = "") -> list[RawQuotaRequest] | None:
+    """Lists the QuotaRequests in one namespace or in all, or returns None if that is forbidden."""
+    listed = await if_allowed(asker.items("quotarequests", namespace, selector))
+    return cast("list[RawQuotaRequest] | None", listed)
+
+
+async def requests_of_quotas(
+    asker: Asker, quotas: Iterable[QuotaKey], namespace: str = ""
+) -> list[RawQuotaRequest] | None:
+    """Returns the QuotaRequests from the subresource `requests`, or None if that is forbidden for all quotas."""
+    found = await _of_quotas(asker, quotas, "requests", namespace=namespace)
+    items = [request for requests in found.values() for request in requests]
+    return cast("list[RawQuotaRequest]", items) if found else None
+
+
+async def requests_for(asker: Asker, quotas: Sequence[RawQuota]) -> list[RawQuotaRequest] | None:
+    """Returns the QuotaRequests that ask to raise the given Quotas, or None if the user may not see any."""
+    if not (keys := set(map(namespace_and_name, quotas))):
+        return []
+    listed = await listed_requests(asker, "", _referring_to(keys))
+    if listed is None:
+        return await requests_of_quotas(asker, sorted(keys))
+    return [request for request in listed if quota_of(request) in keys]
+
+
+async def requests(asker: Asker, namespace: str = "") -> list[RawQuotaRequest]:
+    """Returns the QuotaRequests that the user may see."""
+    if (listed := await listed_requests(asker, namespace)) is not None:
+        return listed
+    own = map(namespace_and_name, await own_quotas(asker))
+    found = await requests_of_quotas(asker, own, namespace) or []
+    if asker.home and not namespace:
+        found += await listed_requests(asker, asker.home) or ()
+    return _unique(found)
+
+
+async def listed_bindings(asker: Asker, namespace: str = "") -> list[Object]:
+    """Lists the SecretBindings, PrivateSecretBindings and CrossSecretBindings. Raises Forbidden."""
+    return [
+        binding | {"kind": kind}
+        for kind, plural in BINDING_PLURALS.items()
+        for binding in await asker.items(plural, namespace)
+    ]
+
+
+async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
+    """Returns the bindings that the user may see.
+
+    If the user may not list bindings, they are taken from the usage reports of the user's own quotas. The
+    result then contains only the bindings that refer to those quotas.
+    """
+    if (listed := await if_allowed(listed_bindings(asker, namespace))) is not None:
+        return listed
+    own = map(namespace_and_name, await own_quotas(asker))
+    return await _reported_bindings(asker, own, namespace) or []
+
+
+async def bindings_for(asker: Asker, quota: RawQuota) -> list[Object] | None:
+    """Returns the bindings that refer to a Quota, or None if the user may not see them."""
+    if (listed := await if_allowed(listed_bindings(asker))) is None:
+        return await _reported_bindings(asker, [namespace_and_name(quota)])
+    return sorted(
+        (binding for binding in listed if namespace_and_name(quota) in quotas_of(binding)),
+        key=own_namespace,
+    )
+
+
+async def _reported_bindings(asker: Asker, quotas: Iterable[QuotaKey], namespace: str = "") -> list[Object] | None:
+    """Returns the bindings from the quotas' usage reports, without duplicates.
+
+    Returns None if the user may not read any of the reports.
+    """
+    found = await _namespace_rows(asker, quotas, namespace)
+    rows = (row for report in found.values() for row in report)
+    items = [dict(binding) for row in rows for binding in row.get("bindings", ())]
+    return _unique(items) if found else None
+
+
+def _referring_to(quotas: Collection[QuotaKey]) -> str:
+    """Returns a field selector for the objects whose `spec.quotaRef` is one of the quotas.
+
+    A field selector can't express "one of", so it may match other objects too. The caller must filter the
+    result.
+    """
+    values = {"namespace": {key[0] for key in quotas}, "name": {key[1] for key in quotas}}
+    return ",".join(f"spec.quotaRef.{name}={min(choices)}" for name, choices in values.items() if len(choices) == 1)
+
+
+def _unique(objects: Sequence[_ObjectT]) -> list[_ObjectT]:
+    return list({obj["metadata"]["uid"]: obj for obj in objects}.values())

@@ -1,0 +1,189 @@
+"""Reads the recorded refusals for the plugin and the web UI. `report_scopes` explains which of them a user gets.
+
+A user who may only read some quotas and their own namespace gets several responses, which are merged. The
+responses can overlap, so adding them up would count some refusals twice. Instead, each namespace's refusals
+are taken from just one response: the one with the highest count for that namespace.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import date, datetime
+from typing import Final, cast
+
+from apis.garden.v1beta1.common.amounts import readable
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
+from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
+from apis.garden.v1beta1.reports.refusal import REFUSAL
+from apis.garden.v1beta1.wire.refusal import RawExceeded, RawRefusal
+from apis.meta.types.times import parse_rfc3339
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.readers.quota_reader import Asker, QuotaKey
+from quotaapi.console.readers.report_scopes import ReportRequest, read_allowed_parts
+
+OTHER_WORKLOADS: Final = "(other workloads)"
+"""The label for the row that combines all refusals that aren't listed under their own workload."""
+
+
+@dataclass(frozen=True, slots=True)
+class RefusalQuery:
+    """The parameters of a request for refusals. Without a `period`, it covers the last seven days by the
+    server's clock.
+
+    `quota` and `namespace` are optional filters. The `quota` filter includes the quota's descendants.
+    """
+
+    period: DayRange | None = None
+    quota: QuotaKey | None = None
+    namespace: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Exceeded:
+    """A limit or a budget that was exceeded.
+
+    `quota` has the form `namespace/name`. `metric` is empty in the row that combines the refusals of several
+    workloads. `max_requested` is the largest amount that one request asked for, ready for display, or "" if the
+    server reports none.
+    """
+
+    quota: str
+    metric: str
+    is_budget: bool
+    max_requested: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """One workload's refused API requests on one day.
+
+    * `action` is Warn if the requests weren't actually refused, but were admitted with a warning.
+    * `workload` is empty in a combined row. That row covers all workloads that have no row of their own.
+    * `exceeded` contains the limits and budgets that were exceeded, and is never empty.
+    * `body` is the item as the server returned it.
+    """
+
+    namespace: str
+    date: date
+    workload: str
+    exceeded: tuple[Exceeded, ...]
+    action: Action
+    count: int
+    last_time: datetime
+    body: RawRefusal
+
+    @property
+    def quota(self) -> str:
+        """The first quota that was exceeded, as `namespace/name`."""
+        return self.exceeded[0].quota
+
+    @property
+    def metric(self) -> str:
+        """The first metric that was exceeded."""
+        return self.exceeded[0].metric
+
+
+@dataclass(frozen=True, slots=True)
+class RefusalCount:
+    """The number of API requests that were refused, and the number that were admitted with a warning."""
+
+    denied: int = 0
+    warned: int = 0
+
+    @property
+    def total(self) -> int:
+        return self.denied + self.warned
+
+
+async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) -> list[Refusal]:
+    """Returns the refusals that the user may see, newest first. A `limit` of 0 returns all of them.
+
+    Raises Forbidden if the user may not see any, and KubeError for other failures.
+    """
+    return _newest_first(await _answers(asker, query, limit=limit))[: limit or None]
+
+
+async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
+    """Returns the number of refusals by each quota (`namespace/name`) and its descendants, as summed by the server.
+
+    Raises Forbidden if the user may not see any refusals, and KubeError for other failures.
+    """
+    counts = Counter[tuple[str, str]]()
+    for answer in await _answers(asker, query, group_by=BY_QUOTA):
+        # If several responses name a quota, the one with the highest count includes the others.
+        counts |= Counter({(_quota_of(item), item["action"]): item["count"] for item in answer})
+    return {quota: RefusalCount(counts[quota, Action.DENY], counts[quota, Action.WARN]) for quota, _ in counts if quota}
+
+
+def parse_refusal(item: RawRefusal) -> Refusal:
+    causes: list[RawRefusal | RawExceeded] = [item, *item.get("alsoExceeded", ())]
+    return Refusal(
+        namespace=item["metadata"]["namespace"],
+        date=date.fromisoformat(item["date"]),
+        workload=item["workload"],
+        exceeded=tuple(map(_exceeded, causes)),
+        action=Action(item["action"]),
+        count=item["count"],
+        last_time=parse_rfc3339(item["lastTime"]),
+        body=item,
+    )
+
+
+def _exceeded(cause: RawRefusal | RawExceeded) -> Exceeded:
+    metric = cause.get("metric", "")
+    is_budget = cause.get("reason", QUOTA_EXCEEDED) != QUOTA_EXCEEDED
+    return Exceeded(_quota_of(cause), metric, is_budget, readable(metric, cause.get("maxRequested", "")))
+
+
+def _quota_of(cause: RawRefusal | RawExceeded) -> str:
+    ref = cause.get("quotaRef")
+    return f"{ref['namespace']}/{ref['name']}" if ref else ""
+
+
+def _namespace_of(item: RawRefusal) -> str:
+    return item.get("metadata", {}).get("namespace", "")
+
+
+def _newest_first(answers: Iterable[Sequence[RawRefusal]]) -> list[Refusal]:
+    items = _joined(answers)
+    return sorted(map(parse_refusal, items), key=lambda refusal: refusal.last_time, reverse=True)
+
+
+def _joined(answers: Iterable[Sequence[RawRefusal]]) -> list[RawRefusal]:
+    """Merges responses that may overlap, without counting any refusal twice.
+
+    Each namespace's refusals are taken from just one response: the one with the highest count for that
+    namespace.
+    """
+    best: dict[str, list[RawRefusal]] = {}
+    for answer in answers:
+        groups: dict[str, list[RawRefusal]] = {}
+        for item in answer:
+            groups.setdefault(_namespace_of(item), []).append(item)
+        for namespace, items in groups.items():
+            best[namespace] = max(best.get(namespace, []), items, key=_requests)
+    return [item for items in best.values() for item in items]
+
+
+def _requests(items: Sequence[RawRefusal]) -> int:
+    return sum(item["count"] for item in items)
+
+
+async def _answers(asker: Asker, query: RefusalQuery, *, group_by: str = "", limit: int = 0) -> list[list[RawRefusal]]:
+    parameters = {
+        **(query.period.parameters if query.period else {}),
+        "groupBy": group_by,
+        "limit": str(limit or MAX_LIMIT),
+    }
+    request = ReportRequest(
+        REFUSAL.plural,
+        REFUSAL.plural,
+        parameters,
+        query.quota,
+        query.namespace,
+        all_pages=not limit,
+    )
+    answers = await read_allowed_parts(asker, request, lambda listing: bool(listing.items))
+    return [cast("list[RawRefusal]", answer.listing.items) for answer in answers]

@@ -1,0 +1,55 @@
+"""Tests the effects of a grant that an administrator is shown before deciding."""
+
+import pytest
+
+from quotaapi.console.model.grant_effects import increases
+from tests.builders import a_request
+from tests.facts import mentions
+from tests.unit.quotaapi.console.applied import applied, decided
+
+REQUEST = a_request(quota="share")
+SHARE = applied("share", gpu="12/12", days=14)
+
+
+@pytest.mark.parametrize(("more", "usable"), [("1", True), ("2", False)])
+def test_a_grant_is_usable_only_if_the_total_has_headroom(more, usable) -> None:
+    total = applied("total", scope="secret", gpus="15/16")
+
+    (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": more}}, [SHARE, total])
+
+    assert effect.usable is usable
+    assert mentions(effect.other_limits[0].text, "shared total", "garden-trial/total", "1 of 16")
+
+
+def test_the_unused_part_of_the_share_needs_headroom_too() -> None:
+    quotas = [applied("share", gpu="0/4"), applied("team", (), scope="shared", gpu="4/8")]
+
+    (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": "1"}}, quotas)
+
+    [limit] = effect.other_limits
+    assert not limit.enough
+    assert mentions(limit.text, "garden-trial/team", "5 more", "4 of 8")
+
+
+def test_the_total_of_another_account_does_not_count() -> None:
+    other = applied("total", ["other"], scope="secret", gpu="8/8")
+
+    (effect,) = increases(decided(REQUEST), {"metrics": {"gpus": "8"}}, [SHARE, other])
+
+    assert (effect.text, effect.other_limits) == ("8 more: 12 to 20", [])
+
+
+def test_a_new_decision_replaces_the_earlier_grant() -> None:
+    request = decided(REQUEST, {"metrics": {"gpu": "8"}, "additionalLifetimeDays": 7})
+    terms = {"metrics": {"gpu": "2"}, "additionalLifetimeDays": 3}
+
+    gpu, days = increases(request, terms, [SHARE, applied("total", scope="secret", days=9)])
+
+    assert (gpu.text, days.text) == ("2 more: 4 to 6", "3 more: 7 to 10")
+    assert (gpu.usable, days.usable) == (True, False)
+
+
+def test_terms_that_the_api_refuses_have_no_effect() -> None:
+    terms = {"metrics": {"gpu": "many", "cpu": "1"}}
+
+    assert increases(decided(REQUEST), terms, [SHARE]) == []

@@ -1,0 +1,191 @@
+"""What the plugin makes of its arguments."""
+
+from datetime import UTC, datetime
+from typing import Any
+
+import pytest
+
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from quotaapi.cli.kubectl_quota_completion import main as complete
+from quotaapi.cli.kubectl_quota_flags import parse
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.model.lifetime_extension import Bound
+from quotaapi.console.plugin.expiry import extended
+from quotaapi.console.plugin.requests import Terms, check_names, default_quota
+from quotaapi.console.plugin.words import parse_time
+from quotaapi.console.text.display import time_words
+from tests.facts import mentions
+from tests.unit.quotaapi.console.applied import applied
+
+EXPIRES = datetime(2026, 11, 9, 8, tzinfo=UTC)
+LIFETIME = Bound(("lab", "trial"), datetime(2026, 11, 16, 8, tzinfo=UTC), 14)
+
+
+@pytest.mark.parametrize("command", ["approve", "deny", "extend"])
+def test_the_namespace_before_a_name_replaces_that_of_the_flags(command: str) -> None:
+    options = parse(["-n", "lab", command, "blue/gpus"])
+
+    assert (options.namespace, options.name) == ("blue", "gpus")
+
+
+@pytest.mark.parametrize("text", ["2027-03-31", "2027-03-31 08:30 UTC"])
+def test_a_time_is_read_as_it_is_printed(text: str) -> None:
+    assert time_words(parse_time(text)) == text
+
+
+@pytest.mark.parametrize("flag", ["--until=2027-02-30", "--until=soon", "--metric=gpu=two"])
+def test_a_bad_value_is_refused_with_an_example(flag: str, capsys) -> None:
+    with pytest.raises(SystemExit):
+        parse(["approve", "gpus", flag])
+
+    assert "such as" in capsys.readouterr().err
+
+
+def test_metrics_that_an_administrator_leaves_out_are_granted_as_requested() -> None:
+    spec = {
+        "metrics": {"gpus": "4", "cpu": "8", "memory": "8Gi"},
+        "budget": {"metrics": {"gpu": "100", "cost": "50"}},
+    }
+
+    assert Terms({"gpu": "2", "memory": "0"}, {"cost": "20"}).granted(spec) == {
+        "metrics": {"gpus": "2", "cpu": "8"},
+        "budget": {"metrics": {"gpu": "100", "cost": "20"}},
+    }
+
+
+def test_the_requested_last_day_can_be_granted_although_it_ends_at_noon() -> None:
+    spec = {"expirationTime": "2027-03-31T12:00:00Z"}
+
+    assert Terms(until=parse_time("2027-03-31")).granted(spec) == spec
+
+
+@pytest.mark.parametrize(
+    ("quota", "metric", "facts"),
+    [
+        ("share", "gpuu", ["gpuu", "gpu?"]),
+        ("share", "licenses", ["licenses", "example.com/licenses?"]),
+        ("share", "pods", ["pods", "example.com/licenses", "gpu"]),
+        ("shre", "gpu", ["garden-trial/shre", "garden-trial/share?"]),
+        ("total", "gpu", ["garden-trial/total", "cloud account"]),
+    ],
+)
+def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, facts: list[str]) -> None:
+    share = applied("share")
+    share["spec"]["metrics"] = {"gpu": "1", "example.com/licenses": "1"}
+    quotas = [share, applied("total", scope="secret")]
+
+    with pytest.raises(ConsoleError) as raised:
+        check_names(("garden-trial", quota), Terms({metric: "1"}), quotas)
+
+    assert mentions(str(raised.value), *facts)
+
+
+def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
+    def quota(name: str, scope: str = "shared", **amounts: str) -> RawAppliedQuota:
+        made = applied(name, (), scope=scope, days=None, **amounts)
+        made["spec"]["metrics"] = made["status"]["hard"]
+        return made
+
+    team = quota("team", cpu="7/8", memory="0/9")
+    department = quota("department", cpu="7/100", memory="8/9", gpu="0/1")
+    account = quota("account", "secret", cpu="8/8")
+
+    def chosen(*metrics: str, among: tuple[RawAppliedQuota, ...] = (team, department, account)) -> str:
+        return default_quota(Terms(dict.fromkeys(metrics, "1")), among)[1]
+
+    assert chosen("pods", among=(team, account)) == "team"
+    assert (chosen("cpu"), chosen("memory"), chosen("gpu")) == ("team", "department", "department")
+    with pytest.raises(ConsoleError, match="--quota garden-trial/department or --quota garden-trial/team"):
+        chosen("cpu", "memory")
+    with pytest.raises(ConsoleError, match="-n NAMESPACE"):
+        chosen("cpu", among=())
+
+
+def test_a_user_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
+    share: Any = applied("share")
+    quota = ("garden-trial", "share")
+    share["spec"] |= {"metrics": {"cost": "10"}, "budget": {"metrics": {"cost": "9", "gpus": "5"}}}
+
+    check_names(quota, Terms({"cost": "1"}, {"cost": "1"}), [share])
+    assert capsys.readouterr().err == ""
+    check_names(quota, Terms({"cost": "100"}), [share])
+    assert "--budget cost=100" in capsys.readouterr().err
+    with pytest.raises(ConsoleError, match="--budget gpu=2"):
+        check_names(quota, Terms({"gpu": "2"}), [share])
+
+
+@pytest.mark.parametrize(
+    ("wish", "expected"),
+    [
+        (None, "2026-11-16 08:00 UTC"),
+        (2, "2026-11-11 08:00 UTC"),
+        (parse_time("2026-11-12"), "2026-11-12"),
+        (parse_time("2026-11-16"), "2026-11-16 08:00 UTC"),
+        (parse_time("2026-11-17"), "2026-11-17"),
+    ],
+)
+def test_how_far_a_cluster_is_extended(wish: int | datetime | None, expected: str) -> None:
+    assert time_words(extended("blue/a", EXPIRES, LIFETIME, wish)) == expected
+
+
+@pytest.mark.parametrize("wish", [None, parse_time("2026-11-20")])
+def test_extending_never_shortens_what_an_administrator_has_extended(wish: datetime | None) -> None:
+    with pytest.raises(ConsoleError):
+        extended("blue/a", datetime(2026, 12, 1, tzinfo=UTC), LIFETIME, wish)
+
+
+def test_a_spent_budget_is_named_as_the_reason_why_a_cluster_cannot_be_extended() -> None:
+    with pytest.raises(ConsoleError, match=r"spent.* --quota lab/trial --budget "):
+        extended("blue/a", EXPIRES, Bound(("lab", "trial"), EXPIRES), None)
+
+
+@pytest.mark.parametrize(
+    ("words", "expected"),
+    [
+        ("ex", "expiring extend :4"),
+        ("-n top re", "refusals report request requests :4"),
+        ("top --so", "--sort-by :4"),
+        ("deny --so", ":4"),
+        ("approve a --y", "--yes :4"),
+        ("top -o j", "json :4"),
+        ("top --output=y", "yaml :4"),
+        ("top -o w", "wide :4"),
+        ("top --no-", "--no-headers :4"),
+        ("why --request-t", "--request-timeout :4"),
+        ("--context top v", "version :4"),
+        ("why -f ", ":0"),
+        ("--kubeconfig=/nonexistent approve ", ":4"),
+    ],
+)
+def test_completion_offers_what_may_follow_and_never_complains(words, expected, capsys) -> None:
+    assert complete(words.split(" ")) == 0
+
+    printed = capsys.readouterr()
+    assert [line.partition("\t")[0] for line in printed.out.splitlines()] == expected.split()
+    assert not printed.err
+
+
+@pytest.mark.parametrize("command", ["top", "report", "suggest"])
+def test_a_second_grouping_is_refused(command: str, capsys) -> None:
+    with pytest.raises(SystemExit):
+        parse([command, "--by", "namespace", "--by", "label:team"])
+
+    assert mentions(capsys.readouterr().err, "--by", "once")
+
+
+@pytest.mark.parametrize(
+    ("word", "limited", "meant"),
+    [
+        ("nvidia.com/gpu", ["requests.nvidia.com/gpu"], "requests.nvidia.com/gpu"),
+        ("gpu", ["requests.nvidia.com/gpu"], "requests.nvidia.com/gpu"),
+        ("gpu", ["requests.nvidia.com/gpu", "requests.amd.com/gpu"], "gpu"),
+        ("cpu", ["requests.cpu", "limits.cpu"], "requests.cpu"),
+        ("cpu", ["requests.cpu", "cpu"], "cpu"),
+    ],
+)
+def test_a_request_accepts_the_short_names_that_tables_print(word, limited, meant) -> None:
+    metrics = {"metrics": dict.fromkeys(limited, "1")}
+
+    terms = Terms({word: "2"}, {word: "3"}).spelled_out([metrics, {"budget": metrics}])
+
+    assert terms == Terms({meant: "2"}, {meant: "3"})
