@@ -11,10 +11,10 @@ import hypothesis
 import pytest
 import pytest_asyncio
 
-from tests import background
-from tests.harness.metrics import Counted
-from tests.harness.python_process import python
-from tests.waiting import idle
+from tests.helpers import background
+from tests.helpers.monitoring.metrics import Counted
+from tests.helpers.server.python_process import python
+from tests.helpers.waiting import idle
 
 # Hypothesis deadlines are disabled because they fail on slow machines. pytest-timeout limits each test
 # instead. CI always uses the same examples, so a new failure there is caused by the change under test.

@@ -22,8 +22,8 @@ from apis.group import GARDEN_V1BETA1
 from hack.bench import clients, servers
 from hack.bench.servers import TOKEN, BenchError, Process, Server
 from hack.bench.workloads import AGGREGATED_SHOOTS, API_VERSION, Object
-from tests.harness.balancer import Balancer
-from tests.harness.ports import reserved_port
+from tests.helpers.network.balancer import Balancer
+from tests.helpers.network.ports import reserved_port
 
 _CONTROLLERS = ("clusterrole-aggregation", "garbagecollector", "resourcequota")
 """The last two controllers watch all pods and all claims, so their work is part of the cost of those objects."""

@@ -17,7 +17,7 @@ from hack.bench.meter import prepare_metering
 from hack.bench.report import Table, say
 from hack.bench.servers import BenchError, Etcd
 from hack.bench.workloads import Object
-from tests.harness.ports import reserved_port
+from tests.helpers.network.ports import reserved_port
 
 _PODS_IN_NAMESPACE = 100
 """A namespace's pods are stored in one etcd transaction, which is limited to 128 operations."""

@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from hack.bench.workloads import CUSTOM_SHOOTS, SHOOTS, Object, Workload
-from tests.frontproxy.pki import Authority
-from tests.harness.ports import reserved_port
+from tests.helpers.network.pki import Authority
+from tests.helpers.network.ports import reserved_port
 
 TOKEN = "bench-token"  # noqa: S105 -- for temporary servers on loopback
 KUBERNETES_VERSION = "1.34.3"

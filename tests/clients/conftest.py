@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import a_quota
-from tests.clients.kubectl import Kubectl, minor_version
-from tests.harness.etcd import running_etcd
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.kubectl import Kubectl, minor_version
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import ServerProcess
 
 _numbers = itertools.count(1)
 

@@ -23,13 +23,13 @@ from apis.meta.encoding.codec import decode_json
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.kubectl_quota_completion import main as complete
-from tests.builders import a_claim, a_core, a_quota
-from tests.documented import example
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import have, path_of
-from tests.harness.etcd import running_etcd
-from tests.harness.server import ServerProcess
-from tests.harness.set_clock import SetClock
+from tests.helpers.clients.api import have, path_of
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.objects.builders import a_claim, a_core, a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.server.set_clock import SetClock
 
 pytestmark = pytest.mark.integration
 

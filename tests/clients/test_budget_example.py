@@ -16,13 +16,13 @@ import pytest
 
 from apis.meta.encoding.codec import decode_json
 from quotaapi.cli.kubectl_quota import main
-from tests.builders import a_binding, a_priced_profile, a_quota, a_shoot
-from tests.documented import example
-from tests.facts import mentions
-from tests.harness.api import path_of
-from tests.harness.etcd import running_etcd
-from tests.harness.server import ROOT, ServerProcess
-from tests.harness.set_clock import SetClock
+from tests.helpers.clients.api import path_of
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_shoot
+from tests.helpers.server.process import ROOT, ServerProcess
+from tests.helpers.server.set_clock import SetClock
 
 PAGE = "docs/gardener/budgets.md"
 DAYS = ("2026-11-02", "2026-11-07", "2026-11-12", "2026-12-01")

@@ -18,9 +18,9 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.cli import kubectl_quota
 from quotaapi.cli.register import command as register
-from tests.facts import mentions
-from tests.frontproxy.pki import Authority
-from tests.ui.installation import fetch, running_ui
+from tests.helpers.facts import mentions
+from tests.helpers.network.pki import Authority
+from tests.helpers.ui.installation import fetch, running_ui
 
 NAME = "kube.invalid"
 PLUGIN = f"""#!{sys.executable}

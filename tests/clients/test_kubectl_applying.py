@@ -4,10 +4,10 @@ import pytest
 
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
-from tests.clients.kubectl import OPENAPI_V3_MINOR, Kubectl
-from tests.clients.team_quota import TEAM, cpu_of, with_cpu
-from tests.facts import mentions
+from tests.helpers.clients.kubectl import OPENAPI_V3_MINOR, Kubectl
+from tests.helpers.clients.team_quota import TEAM, cpu_of, with_cpu
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
-from tests.clients.team_quota import TEAM, cpu_of
-from tests.facts import mentions
+from tests.helpers.clients.team_quota import TEAM, cpu_of
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
 

@@ -3,8 +3,8 @@
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota
-from tests.harness.server import GROUP_PATH
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota
+from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
 

@@ -3,8 +3,8 @@
 import pytest
 
 from apis.meta.encoding.codec import encode
-from tests.clients.kubectl import script
-from tests.clients.team_quota import TEAM, cpu_of, with_cpu
+from tests.helpers.clients.kubectl import script
+from tests.helpers.clients.team_quota import TEAM, cpu_of, with_cpu
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
 

@@ -5,8 +5,8 @@ import copy
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import a_profile
-from tests.clients.kubectl import Kubectl
+from tests.helpers.clients.kubectl import Kubectl
+from tests.helpers.objects.builders import a_profile
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl]
 

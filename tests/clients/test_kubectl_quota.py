@@ -18,11 +18,11 @@ from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.console.plugin.session import Session
 from quotaapi.kube.kube_api import KubeResponse
-from tests.builders import a_binding, a_request
-from tests.documented import example
-from tests.facts import mentions
-from tests.harness.python_process import python
-from tests.harness.server import ROOT, ServerProcess
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_request
+from tests.helpers.server.process import ROOT, ServerProcess
+from tests.helpers.server.python_process import python
 
 Run = Callable[..., subprocess.CompletedProcess[str]]
 REQUESTS = "namespaces/garden-blue/quotarequests"

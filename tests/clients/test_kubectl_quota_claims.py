@@ -10,9 +10,9 @@ from apis.meta.encoding.codec import decode_json, encode_yaml
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
-from tests.harness.api import have
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import have
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 

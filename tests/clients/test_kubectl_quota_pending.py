@@ -10,9 +10,9 @@ import pytest
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.observe.summary import print_summary
 from quotaapi.console.model.usage_values import parse_usage
-from tests.builders import a_claim, a_quota
-from tests.harness.api import have
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import have
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 

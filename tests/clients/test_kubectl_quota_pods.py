@@ -16,11 +16,11 @@ from quotaapi import __version__
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.kubectl_quota_flags import parse
 from quotaapi.cli.kubectl_quota_help import COMMANDS
-from tests.builders import a_claim, a_meter, a_pod, a_quota
-from tests.facts import mentions
-from tests.harness.api import have
-from tests.harness.server import ServerProcess
-from tests.waiting import wait_until
+from tests.helpers.clients.api import have
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_meter, a_pod, a_quota
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

@@ -9,11 +9,11 @@ import pytest
 from apis.meta.encoding.codec import decode_json
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main
-from tests.builders import a_claim, a_core, a_quota
-from tests.documented import example
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import have
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import have
+from tests.helpers.documented import example
+from tests.helpers.objects.builders import a_claim, a_core, a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 

@@ -6,8 +6,8 @@ import yaml
 from apis.garden.v1beta1.register import BY_PLURAL, RESOURCES
 from apis.meta.encoding.codec import decode_json
 from apis.meta.values import Object
-from tests.builders import API_VERSION, a_binding, a_profile, a_quota, a_shoot
-from tests.clients.kubectl import rows
+from tests.helpers.clients.kubectl import rows
+from tests.helpers.objects.builders import API_VERSION, a_binding, a_profile, a_quota, a_shoot
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl]
 

@@ -18,9 +18,9 @@ from apis.meta.encoding.codec import decode_json, decode_yaml, encode
 from apis.meta.values import Object
 from quotaapi.__main__ import main
 from quotaapi.cli.demo.command import NOTICE
-from tests.documented import example
-from tests.harness.demo import Demo, lay_out_clone, running_demo
-from tests.harness.server import ROOT
+from tests.helpers.documented import example
+from tests.helpers.server.demo import Demo, lay_out_clone, running_demo
+from tests.helpers.server.process import ROOT
 
 pytestmark = pytest.mark.timeout(300)
 

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from tests.clients.rest_guide import PAGE, follow_guide, needs_curl_and_jq
-from tests.documented import example
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.rest_guide import PAGE, follow_guide, needs_curl_and_jq
+from tests.helpers.documented import example
+from tests.helpers.server.process import ServerProcess
 
 
 @needs_curl_and_jq

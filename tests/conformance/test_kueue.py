@@ -4,8 +4,8 @@ import pytest
 
 from apis.meta.encoding.codec import decode_leniently
 from apis.meta.values import Object
-from tests.fakes.kueue import conditions_of, suspends_job, transitions
-from tests.harness.server import ROOT
+from tests.helpers.fakes.kueue import conditions_of, suspends_job, transitions
+from tests.helpers.server.process import ROOT
 
 RECORDINGS = ROOT.parent / "shared" / "notes" / "kueue"
 

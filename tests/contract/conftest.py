@@ -5,9 +5,9 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from tests.contract.stacks import Stack, etcd_stack, memory_stack
-from tests.etcd_fixtures import EACH_BINARY, own_etcd, prefix, shared_etcds  # noqa: F401  # fixtures
-from tests.etcd_process import BINARIES, EtcdProcess
+from tests.helpers.etcd.fixtures import EACH_BINARY, own_etcd, prefix, shared_etcds  # noqa: F401  # fixtures
+from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.etcd.stacks import Stack, etcd_stack, memory_stack
 
 
 @pytest_asyncio.fixture(params=[*EACH_BINARY, "memory"])

@@ -18,7 +18,7 @@ from apis.meta.storage.transaction import (
 )
 from storage.interface import Expired, HistoryEvent, RawEvent, TooLargeResourceVersion
 from storage.versioner import version
-from tests.contract.stacks import Stack
+from tests.helpers.etcd.stacks import Stack
 
 
 def body(value: str) -> bytes:

@@ -20,15 +20,15 @@ from uuid import uuid4
 import pytest
 
 from apis.group import GROUP
-from tests.builders import a_binding, a_core, a_profile, a_quota
-from tests.e2e.cluster import RealCluster
-from tests.e2e.fleet import Fleet
-from tests.e2e.metering import Metering
-from tests.frontproxy.pki import Pair
-from tests.harness.api import Api
-from tests.harness.etcd import running_etcd
-from tests.harness.ports import reserved_port
-from tests.harness.server import PROGRAM, ROOT, ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.fleet import Fleet
+from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.network.pki import Pair
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_binding, a_core, a_profile, a_quota
+from tests.helpers.server.process import PROGRAM, ROOT, ServerProcess
 
 BINARIES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 

@@ -7,9 +7,9 @@ import pytest
 
 from apis.meta.encoding.codec import encode_yaml
 from apis.meta.values import Object
-from tests.admission_configurations import a_config_map, a_policy, a_policy_binding
-from tests.builders import a_core, a_shoot
-from tests.harness.webhooks import WebhookServer, configuration, deny, mutate
+from tests.helpers.fakes.webhooks import WebhookServer, configuration, deny, mutate
+from tests.helpers.objects.admission_configurations import a_config_map, a_policy, a_policy_binding
+from tests.helpers.objects.builders import a_core, a_shoot
 
 pytestmark = pytest.mark.e2e
 

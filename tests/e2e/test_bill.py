@@ -14,9 +14,9 @@ from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from tests.builders import a_pod, a_quota
-from tests.e2e.cluster import RealCluster
-from tests.e2e.metering import Metering, Team
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import Metering, Team
+from tests.helpers.objects.builders import a_pod, a_quota
 
 pytestmark = pytest.mark.e2e
 

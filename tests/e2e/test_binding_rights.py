@@ -7,12 +7,12 @@ import pytest
 
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING, BINDING_PLURALS
 from apis.group import GROUP
-from tests.builders import a_binding, a_core, a_quota, a_shoot
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import user_with_role
-from tests.facts import mentions
-from tests.harness.api import Answer, Api, path_of
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, path_of
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import user_with_role
+from tests.helpers.objects.builders import a_binding, a_core, a_quota, a_shoot
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

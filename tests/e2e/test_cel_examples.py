@@ -7,9 +7,9 @@ import pytest
 
 from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.values import Object
-from tests.admission_configurations import a_config_map, a_policy, a_policy_binding, a_rule
-from tests.cel_examples import OUTCOMES
-from tests.e2e.cluster import RealCluster
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.objects.admission_configurations import a_config_map, a_policy, a_policy_binding, a_rule
+from tests.helpers.objects.cel_examples import OUTCOMES
 
 pytestmark = pytest.mark.e2e
 

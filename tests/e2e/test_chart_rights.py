@@ -11,11 +11,11 @@ import pytest
 
 from apis.meta.encoding.codec import encode_yaml
 from quotaapi.cli.register.objects import ServiceLocation, api_service
-from tests.builders import a_binding, a_core, a_quota
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import refusal, wait_allowed
-from tests.harness.chart import rendered
-from tests.harness.server import ROOT
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import refusal, wait_allowed
+from tests.helpers.objects.builders import a_binding, a_core, a_quota
+from tests.helpers.server.chart import rendered
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

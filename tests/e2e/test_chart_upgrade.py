@@ -10,8 +10,8 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from hack.generate_chart import CHART, TEMPLATE
-from tests.documented import example
-from tests.e2e.cluster import RealCluster
+from tests.helpers.documented import example
+from tests.helpers.kubernetes.cluster import RealCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

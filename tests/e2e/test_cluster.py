@@ -7,10 +7,10 @@ from itertools import count
 import pytest
 
 from apis.meta.encoding.codec import decode_json, encode_yaml
-from tests.builders import a_core, a_quota, a_shoot
-from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import quotaapi
-from tests.e2e.people import refusal, wait_allowed
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import refusal, wait_allowed
+from tests.helpers.objects.builders import a_core, a_quota, a_shoot
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -13,13 +13,13 @@ from apis.garden.v1beta1.metering.claim_owners import metered_name
 from apis.meta.encoding.codec import encode
 from apis.meta.types.quantity import NANOS, nanos_of
 from quotaapi.cli.register.roles import cluster_roles
-from tests.builders import a_binding, a_claim, a_core, a_meter, a_metered_cluster, a_pod, a_shoot
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import create_pod, pods_in
-from tests.e2e.people import wait_allowed
-from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.api import Api
-from tests.harness.server import GROUP_PATH
+from tests.helpers.clients.api import Api
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import create_pod, pods_in
+from tests.helpers.kubernetes.people import wait_allowed
+from tests.helpers.objects.builders import a_binding, a_claim, a_core, a_meter, a_metered_cluster, a_pod, a_shoot
+from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -20,17 +20,17 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.clock import utc_now
 from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.types.quantity import nanos_of
-from tests.builders import a_claim, a_core, a_meter, a_quota
-from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
-from tests.harness import meter as meter_harness
-from tests.harness.api import have
-from tests.harness.chart import rendered
-from tests.harness.etcd import Backup, assert_exact, current_revision, running_etcd
-from tests.harness.meter import MeterProcess
-from tests.harness.python_process import python
-from tests.harness.server import ROOT, ServerProcess
-from tests.harness.set_clock import SetClock
+from tests.helpers.clients.api import have
+from tests.helpers.etcd.inspection import Backup, assert_exact, current_revision, running_etcd
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.meter import process as meter_harness
+from tests.helpers.meter.process import MeterProcess
+from tests.helpers.objects.builders import a_claim, a_core, a_meter, a_quota
+from tests.helpers.server.chart import rendered
+from tests.helpers.server.process import ROOT, ServerProcess
+from tests.helpers.server.python_process import python
+from tests.helpers.server.set_clock import SetClock
 
 pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_meter
-from tests.e2e.cluster import RealCluster
-from tests.e2e.clusters_guide import commands, write_contexts
-from tests.e2e.fleet import Fleet, Member
-from tests.e2e.metering import Metering
-from tests.facts import mentions
-from tests.harness.server import ROOT
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.clusters_guide import commands, write_contexts
+from tests.helpers.kubernetes.fleet import Fleet, Member
+from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 

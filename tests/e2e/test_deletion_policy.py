@@ -7,10 +7,10 @@ from uuid import uuid4
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_core, a_pod
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
-from tests.harness.server import ROOT
+from tests.helpers.documented import example
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.server.process import ROOT
 
 pytestmark = pytest.mark.e2e
 

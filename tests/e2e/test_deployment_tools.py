@@ -9,11 +9,11 @@ import yaml
 
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.group import GROUP
-from tests.builders import a_binding, a_core, a_profile, a_quota, a_shoot
-from tests.clients.kubectl import minor_version
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import DEFINITIONS, allow_everywhere, user_with_role, wait_allowed
-from tests.e2e.workplace import Workplace, require
+from tests.helpers.clients.kubectl import minor_version
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import DEFINITIONS, allow_everywhere, user_with_role, wait_allowed
+from tests.helpers.kubernetes.workplace import Workplace, require
+from tests.helpers.objects.builders import a_binding, a_core, a_profile, a_quota, a_shoot
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -12,11 +12,11 @@ import pytest
 from apis.group import GROUP
 from apis.meta.encoding.codec import decode_json, decode_yaml, encode
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from tests.builders import a_claim, a_core, a_correction, a_quota, a_request
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import person, refusal, wait_allowed
-from tests.facts import mentions
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import person, refusal, wait_allowed
+from tests.helpers.objects.builders import a_claim, a_core, a_correction, a_quota, a_request
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

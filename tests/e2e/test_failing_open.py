@@ -12,15 +12,15 @@ import pytest
 
 from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.unstructured import text_at
-from tests.builders import a_meter, a_pod
-from tests.documented import example
-from tests.e2e.cluster import RealCluster
 from tests.e2e.conftest import served
-from tests.e2e.metering import Metering, Team, create_pod
-from tests.etcd_process import EtcdProcess
-from tests.harness.api import Answer, Api
-from tests.harness.etcd import running_etcd
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import Metering, Team, create_pod
+from tests.helpers.objects.builders import a_meter, a_pod
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -8,12 +8,12 @@ import pytest
 import yaml
 
 from quotaapi.cli.join.member import LABEL
-from tests.builders import a_core, a_meter, a_metered_claim, a_metered_cluster
 from tests.e2e.conftest import Environment
-from tests.e2e.fleet import Fleet
-from tests.e2e.people import wait_allowed
-from tests.facts import mentions
-from tests.harness.chart import run
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.fleet import Fleet
+from tests.helpers.kubernetes.people import wait_allowed
+from tests.helpers.objects.builders import a_core, a_meter, a_metered_claim, a_metered_cluster
+from tests.helpers.server.chart import run
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

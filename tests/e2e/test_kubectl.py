@@ -5,10 +5,10 @@ import pytest
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP
 from apis.meta.encoding.codec import encode, encode_yaml
-from tests.builders import a_core, a_shoot
-from tests.clients.kubectl import OPENAPI_V3_MINOR, minor_version
-from tests.e2e.people import refusal
-from tests.unit.apis.garden.names_in_other_apis import BUILT_IN
+from tests.helpers.clients.kubectl import OPENAPI_V3_MINOR, minor_version
+from tests.helpers.kubernetes.people import refusal
+from tests.helpers.objects.builders import a_core, a_shoot
+from tests.helpers.objects.names_in_other_apis import BUILT_IN
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

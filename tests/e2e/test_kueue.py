@@ -25,22 +25,22 @@ from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT
 from quotaapi.kube.kueue import WEBHOOK_NAME, workloads_path
 from quotaapi.meter.eviction.pod_api import EVICTED, NOTICE
 from quotaapi.meter.kueue.activation import INCOMPLETE, REACTIVATED, WAITING
-from tests.builders import a_core, a_meter
-from tests.documented import example
-from tests.e2e.batch_team import GPU, METERED, BatchTeam, is_labelled, is_released, is_waiting
-from tests.e2e.cluster import RealCluster
 from tests.e2e.conftest import Environment, served
-from tests.e2e.metering import Metering, a_definition
-from tests.e2e.people import wait_allowed
 from tests.e2e.test_chart_upgrade import run
-from tests.facts import mentions
-from tests.fakes.kueue import FakeKueue, conditions_of, holds
-from tests.harness.api import Api
-from tests.harness.chart import rendered
-from tests.harness.etcd import running_etcd
-from tests.harness.meter import MeterProcess
-from tests.harness.set_clock import SetClock
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.kueue import FakeKueue, conditions_of, holds
+from tests.helpers.kubernetes.batch_team import GPU, METERED, BatchTeam, is_labelled, is_released, is_waiting
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import Metering, a_definition
+from tests.helpers.kubernetes.people import wait_allowed
+from tests.helpers.meter.process import MeterProcess
+from tests.helpers.objects.builders import a_core, a_meter
+from tests.helpers.server.chart import rendered
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600), pytest.mark.usefixtures("kueue")]
 
@@ -83,7 +83,7 @@ def meters(environment: Environment, tmp_path_factory: pytest.TempPathFactory) -
         return f"--url=https://127.0.0.1:{port}"
 
     with (
-        patch("tests.harness.meter.COMMAND", ("-m", "tests.harness.hurried_meter")),
+        patch("tests.helpers.meter.process.COMMAND", ("-m", "tests.helpers.meter.hurried_meter")),
         Metering(cluster, tmp_path_factory.mktemp("meters")) as metering,
     ):
         started = metering.start("--kueue", "--namespace=quotaapi", replicas=2, kubeconfig=config, address=route_to)

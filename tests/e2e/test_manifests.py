@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from tests.e2e.cluster import RealCluster
-from tests.harness.chart import EVERYTHING, rendered
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.server.chart import EVERYTHING, rendered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

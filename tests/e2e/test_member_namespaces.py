@@ -13,14 +13,14 @@ from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from apis.meta.encoding.codec import decode_json
 from apis.meta.unstructured import text_at
-from tests.builders import a_core, a_meter, a_pod
-from tests.e2e.cluster import RealCluster
-from tests.e2e.metering import create_pod, pods_in
-from tests.facts import mentions
-from tests.harness.api import Api
-from tests.harness.etcd import verify_in_new_process
-from tests.harness.server import GROUP_PATH
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import verify_in_new_process
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import create_pod, pods_in
+from tests.helpers.objects.builders import a_core, a_meter, a_pod
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 

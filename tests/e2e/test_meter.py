@@ -7,9 +7,9 @@ import pytest
 
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.meta.encoding.codec import encode
-from tests.builders import a_core, a_pod
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Team, a_definition, entries_for
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Team, a_definition, entries_for
+from tests.helpers.objects.builders import a_core, a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -8,11 +8,11 @@ from itertools import count
 import pytest
 
 from apis.meta.types.quantity import nanos_of
-from tests.builders import a_core
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Metering
-from tests.harness.api import Api
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.objects.builders import a_core
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.e2e
 

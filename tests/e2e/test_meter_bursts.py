@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_pod
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import (
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.etcd.inspection import current_revision, most_keys, running_etcd
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import (
     Metering,
     Team,
     a_definition,
@@ -21,10 +22,9 @@ from tests.e2e.metering import (
     create_pod,
     pods_in,
 )
-from tests.harness.api import Answer, Api
-from tests.harness.etcd import current_revision, most_keys, running_etcd
-from tests.harness.meter import MeterProcess
-from tests.waiting import until
+from tests.helpers.meter.process import MeterProcess
+from tests.helpers.objects.builders import a_pod
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1800)]
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 import pytest
 
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
-from tests.builders import a_core, a_pod
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Metering
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.objects.builders import a_core, a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -13,16 +13,16 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_pod
-from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Served, served
-from tests.e2e.metering import Metering, Team, pods_in
-from tests.etcd_process import EtcdProcess
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact, most_keys, running_etcd
-from tests.harness.meter import MeterProcess
-from tests.harness.server import GROUP_PATH
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact, most_keys, running_etcd
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering, Team, pods_in
+from tests.helpers.meter.process import MeterProcess
+from tests.helpers.objects.builders import a_pod
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_pod
-from tests.e2e.metering import a_definition, create_pod, pods_in
+from tests.helpers.kubernetes.metering import a_definition, create_pod, pods_in
+from tests.helpers.objects.builders import a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 
 from quotaapi.meter.installation.configuration import NAME
-from tests.builders import a_core, a_pod
-from tests.e2e.cluster import RealCluster
-from tests.e2e.metering import WEBHOOKS, Metering
-from tests.e2e.people import RBAC, person, refusal, wait_allowed
 from tests.e2e.test_chart_upgrade import RELEASE, UPGRADE, run
 from tests.e2e.test_meter_process import create
-from tests.harness.meter import MeterProcess
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import WEBHOOKS, Metering
+from tests.helpers.kubernetes.people import RBAC, person, refusal, wait_allowed
+from tests.helpers.meter.process import MeterProcess
+from tests.helpers.objects.builders import a_core, a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

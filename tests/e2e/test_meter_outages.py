@@ -15,13 +15,13 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
-from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.api import Api
-from tests.harness.etcd import Backup, current_revision, most_keys, running_etcd
-from tests.harness.meter import run_meter
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import Backup, current_revision, most_keys, running_etcd
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.process import run_meter
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.e2e
 

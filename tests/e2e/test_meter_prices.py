@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.e2e.cluster import RealCluster
-from tests.e2e.metering import Metering
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import Metering
 
 pytestmark = pytest.mark.e2e
 

@@ -11,13 +11,13 @@ import pytest
 from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME
-from tests.builders import a_core, a_meter, a_pod
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import WEBHOOKS
-from tests.e2e.people import refusal
-from tests.facts import mentions
-from tests.harness.meter import run_meter
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import WEBHOOKS
+from tests.helpers.kubernetes.people import refusal
+from tests.helpers.meter.process import run_meter
+from tests.helpers.objects.builders import a_core, a_meter, a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -7,12 +7,12 @@ import yaml
 
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.unstructured import at
-from tests.builders import a_core, a_pod
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Metering, create_pod, pods_in
-from tests.harness.api import Api
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.documented import example
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering, create_pod, pods_in
+from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 
 from quotaapi.meter.installation.configuration import NAME
-from tests.builders import a_pod
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import WEBHOOKS, Metering, create_pod, pods_in
-from tests.harness.api import Api
-from tests.harness.webhooks import WebhookServer, configuration, deny, rule
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.fakes.webhooks import WebhookServer, configuration, deny, rule
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import WEBHOOKS, Metering, create_pod, pods_in
+from tests.helpers.objects.builders import a_pod
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 

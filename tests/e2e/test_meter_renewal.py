@@ -16,8 +16,8 @@ from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCe
 from quotaapi.meter.installation.reconciler import WebhookReconciler
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.builders import a_metered_cluster, a_pod
-from tests.harness.ports import reserved_port
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_metered_cluster, a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -19,10 +19,10 @@ from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.builders import a_metered_cluster, a_pod, a_quota
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Team
-from tests.waiting import until
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Team
+from tests.helpers.objects.builders import a_metered_cluster, a_pod, a_quota
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

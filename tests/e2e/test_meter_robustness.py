@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from apis.garden.v1beta1.metering.meter_status import ready_condition
-from tests.builders import a_core, a_meter, a_pod, restored
-from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
-from tests.e2e.metering import Metering, a_deployment, create_pod
-from tests.harness.api import Answer, Api
-from tests.harness.etcd import Backup, running_etcd
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.etcd.inspection import Backup, running_etcd
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering, a_deployment, create_pod
+from tests.helpers.objects.builders import a_core, a_meter, a_pod, restored
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_core, a_meter, a_metered_cluster, a_quota
-from tests.e2e.cluster import Object
-from tests.e2e.people import refusal
-from tests.harness.api import have
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import have
+from tests.helpers.kubernetes.cluster import Object
+from tests.helpers.kubernetes.people import refusal
+from tests.helpers.objects.builders import a_core, a_meter, a_metered_cluster, a_quota
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -11,12 +11,12 @@ import yaml
 from apis.meta.encoding.codec import encode
 from quotaapi.cli.register.roles import cluster_roles
 from quotaapi.meter.installation.configuration import SHOOT_NAME
-from tests.builders import a_binding, a_core, a_metered_cluster, a_quota, a_shoot
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Metering
-from tests.e2e.people import wait_allowed
-from tests.harness.etcd import running_etcd
-from tests.harness.server import ROOT
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.kubernetes.people import wait_allowed
+from tests.helpers.objects.builders import a_binding, a_core, a_metered_cluster, a_quota, a_shoot
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
 

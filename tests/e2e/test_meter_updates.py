@@ -5,7 +5,7 @@ from itertools import groupby
 import pytest
 
 from apis.meta.encoding.codec import encode
-from tests.update_examples import UPDATES
+from tests.helpers.objects.update_examples import UPDATES
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

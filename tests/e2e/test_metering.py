@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.cluster import RealCluster
-from tests.harness.api import Api
-from tests.harness.metered_cluster import MeteredCluster
+from tests.helpers.clients.api import Api
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.meter.metered_cluster import MeteredCluster
 from tests.integration.meter.test_billing import TestBilling
 from tests.integration.meter.test_metering import TestMetering
 

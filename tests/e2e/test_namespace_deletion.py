@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.builders import a_core, a_quota
-from tests.e2e.cluster import RealCluster
 from tests.e2e.conftest import Served
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.objects.builders import a_core, a_quota
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

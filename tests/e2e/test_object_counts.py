@@ -11,10 +11,10 @@ from typing import Any
 import aiohttp
 import pytest
 
-from tests.admission_configurations import SHOOT_COUNT
-from tests.builders import a_shoot, a_worker
-from tests.e2e.cluster import START_SECONDS
-from tests.harness.server import GROUP_PATH
+from tests.helpers.kubernetes.cluster import START_SECONDS
+from tests.helpers.objects.admission_configurations import SHOOT_COUNT
+from tests.helpers.objects.builders import a_shoot, a_worker
+from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = pytest.mark.e2e
 

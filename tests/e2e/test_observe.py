@@ -21,13 +21,13 @@ from apis.meta.encoding.codec import decode_json, encode
 from quotaapi.cli.observe.preflight import readable
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.kube_api import ClusterAccessError
-from tests.builders import a_core, a_pod, a_quota
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
-from tests.facts import mentions
-from tests.harness.demo import lay_out_clone, running_demo
-from tests.harness.etcd import running_etcd
-from tests.ui.reader import Reader, text_of
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.objects.builders import a_core, a_pod, a_quota
+from tests.helpers.server.demo import lay_out_clone, running_demo
+from tests.helpers.ui.reader import Reader, text_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

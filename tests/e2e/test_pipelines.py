@@ -14,13 +14,13 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 import yaml
 
-from tests.builders import a_core, a_meter, a_pod
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Served
-from tests.e2e.metering import Metering
-from tests.facts import mentions
-from tests.harness.ports import reserved_port
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_core, a_meter, a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.timeout(900)]
 

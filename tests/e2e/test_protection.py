@@ -7,9 +7,9 @@ import pytest
 from admission.plugins.gardener.deletion_confirmation import CONFIRMS_DELETION
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.builders import a_quota, a_shoot
-from tests.e2e.cluster import RealCluster
-from tests.e2e.people import refusal, user_with_role
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.people import refusal, user_with_role
+from tests.helpers.objects.builders import a_quota, a_shoot
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -10,10 +10,10 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP
 from apis.meta.encoding.codec import decode_yaml, encode, encode_yaml
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from tests.builders import a_binding, a_core, a_quota, a_request, a_shoot, a_worker, an_object
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import person, refusal, user_with_role, wait_allowed
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import person, refusal, user_with_role, wait_allowed
+from tests.helpers.objects.builders import a_binding, a_core, a_quota, a_request, a_shoot, a_worker, an_object
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

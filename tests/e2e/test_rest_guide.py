@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.clients.rest_guide import PAGE, follow_guide, needs_curl_and_jq
-from tests.documented import example
-from tests.e2e.cluster import RealCluster
+from tests.helpers.clients.rest_guide import PAGE, follow_guide, needs_curl_and_jq
+from tests.helpers.documented import example
+from tests.helpers.kubernetes.cluster import RealCluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

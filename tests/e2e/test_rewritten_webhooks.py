@@ -5,10 +5,10 @@ import pytest
 from apis.meta.unstructured import list_at, text_at
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
 from quotaapi.meter.installation.repairs import QUICK_REPAIRS
-from tests.builders import a_pod
-from tests.e2e.metering import create_pod
-from tests.harness.api import Api
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.kubernetes.metering import create_pod
+from tests.helpers.objects.builders import a_pod
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

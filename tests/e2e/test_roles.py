@@ -6,7 +6,10 @@ import pytest
 
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding.codec import encode, encode_yaml
-from tests.builders import (
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import person, refusal, user_with_role, wait_allowed
+from tests.helpers.objects.builders import (
     a_binding,
     a_core,
     a_correction,
@@ -16,9 +19,6 @@ from tests.builders import (
     a_worker,
     an_object,
 )
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import person, refusal, user_with_role, wait_allowed
-from tests.facts import mentions
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

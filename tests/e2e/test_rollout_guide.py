@@ -14,14 +14,14 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import decode_json, decode_yaml_stream, encode
-from tests.builders import a_core, a_meter, a_metered_cluster, a_pod
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import served
-from tests.e2e.metering import a_deployment
-from tests.harness.demo import lay_out_clone, running_demo
-from tests.harness.etcd import running_etcd
-from tests.harness.meter import MeterProcess
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import a_deployment
+from tests.helpers.meter.process import MeterProcess
+from tests.helpers.objects.builders import a_core, a_meter, a_metered_cluster, a_pod
+from tests.helpers.server.demo import lay_out_clone, running_demo
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

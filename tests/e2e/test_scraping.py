@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 import requests
 
-from tests.e2e.cluster import RealCluster
-from tests.harness.chart import rendered
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.server.chart import rendered
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

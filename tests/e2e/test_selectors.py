@@ -14,14 +14,14 @@ import pytest_asyncio
 
 from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.encoding.codec import encode
-from tests.builders import a_binding, a_core, a_meter, a_quota, a_shoot
-from tests.e2e.cluster import Object, RealCluster
 from tests.e2e.conftest import Environment
-from tests.e2e.people import refusal, user_with_role, wait_allowed
-from tests.facts import mentions
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import refusal, user_with_role, wait_allowed
+from tests.helpers.objects.builders import a_binding, a_core, a_meter, a_quota, a_shoot
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.e2e
 

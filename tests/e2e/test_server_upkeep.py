@@ -3,8 +3,8 @@
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_pod
-from tests.e2e.metering import create_pod, pods_in
+from tests.helpers.kubernetes.metering import create_pod, pods_in
+from tests.helpers.objects.builders import a_pod
 
 pytestmark = pytest.mark.e2e
 

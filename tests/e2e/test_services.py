@@ -18,15 +18,15 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, find_condition, list_at
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from tests.builders import a_core, a_meter, a_pod
-from tests.e2e.batch_team import BatchTeam
-from tests.e2e.cluster import RealCluster
-from tests.e2e.metering import Metering, pods_in
-from tests.facts import mentions
-from tests.fakes.kueue import MERGE
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact, current_revision
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact, current_revision
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.kueue import MERGE
+from tests.helpers.kubernetes.batch_team import BatchTeam
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import Metering, pods_in
+from tests.helpers.objects.builders import a_core, a_meter, a_pod
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -9,10 +9,10 @@ import pytest
 
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import WATCH_SECONDS, Informer
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import GROUP_PATH
-from tests.harness.silence import proxied
-from tests.waiting import until
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.network.silence import proxied
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.timeout(600)]
 

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from apis.group import GROUP
-from tests.builders import a_claim, a_core
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import DEFINITIONS, allow_everywhere, user_with_role, wait_allowed
 from tests.e2e.test_deployment_tools import FLUX_APPLY, write_kustomization
 from tests.e2e.test_namespace_deletion import is_gone
-from tests.e2e.workplace import Workplace, require
-from tests.harness.api import Api
+from tests.helpers.clients.api import Api
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import DEFINITIONS, allow_everywhere, user_with_role, wait_allowed
+from tests.helpers.kubernetes.workplace import Workplace, require
+from tests.helpers.objects.builders import a_claim, a_core
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -11,7 +11,11 @@ import yaml
 
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_of
 from apis.garden.v1beta1.register import RESOURCES
-from tests.builders import (
+from tests.helpers.documented import example
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import DEFINITIONS, allow_everywhere, user_with_role
+from tests.helpers.kubernetes.workplace import PAGE, Workplace, missing, require
+from tests.helpers.objects.builders import (
     a_binding,
     a_claim,
     a_core,
@@ -22,11 +26,7 @@ from tests.builders import (
     a_worker,
     an_object,
 )
-from tests.documented import example
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import DEFINITIONS, allow_everywhere, user_with_role
-from tests.e2e.workplace import PAGE, Workplace, missing, require
-from tests.harness.server import ROOT
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

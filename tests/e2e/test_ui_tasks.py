@@ -17,16 +17,16 @@ import pytest
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding.codec import encode_yaml
-from tests.builders import a_claim
-from tests.e2e import gardener_objects
-from tests.e2e.cluster import RealCluster
-from tests.e2e.departments import QUOTA_NAMESPACE, TEAMS, WARNED_TEAM
-from tests.e2e.institute import GPU, Institute, running_institute
-from tests.e2e.people import refusal
-from tests.harness.ports import reserved_port
-from tests.ui.browser import Browser, chromium
-from tests.ui.installation import running_ui
-from tests.ui.notices import EFFECT, WARNING
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.departments import QUOTA_NAMESPACE, TEAMS, WARNED_TEAM
+from tests.helpers.kubernetes.institute import GPU, Institute, running_institute
+from tests.helpers.kubernetes.people import refusal
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects import gardener_objects
+from tests.helpers.objects.builders import a_claim
+from tests.helpers.ui.browser import Browser, chromium
+from tests.helpers.ui.installation import running_ui
+from tests.helpers.ui.notices import EFFECT, WARNING
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

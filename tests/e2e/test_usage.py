@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import decode_json
-from tests.builders import a_binding, a_claim, a_core, a_quota, a_request, a_shoot
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import person, refusal, user_with_role, wait_allowed
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import person, refusal, user_with_role, wait_allowed
+from tests.helpers.objects.builders import a_binding, a_claim, a_core, a_quota, a_request, a_shoot
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -10,10 +10,10 @@ import pytest
 
 from apis.group import GROUP
 from apis.meta.encoding.codec import encode, encode_yaml
-from tests.builders import a_binding, a_quota, a_request
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.people import refusal, user_with_role
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.people import refusal, user_with_role
+from tests.helpers.objects.builders import a_binding, a_quota, a_request
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

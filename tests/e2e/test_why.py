@@ -11,9 +11,9 @@ import pytest
 from quotaapi import __version__
 from quotaapi.cli.kubectl_quota import main
 from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT, MAY_NOT_FIT
-from tests.builders import a_core, a_meter
-from tests.documented import example
-from tests.e2e.applications import (
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.applications import (
     GPU,
     GPU_TEMPLATE,
     UNITS,
@@ -30,10 +30,10 @@ from tests.e2e.applications import (
     with_gpu,
     with_scratch,
 )
-from tests.e2e.cluster import Object, RealCluster
-from tests.e2e.metering import Metering, Team, a_definition, create_namespaces
-from tests.e2e.people import user_with_role
-from tests.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering, Team, a_definition, create_namespaces
+from tests.helpers.kubernetes.people import user_with_role
+from tests.helpers.objects.builders import a_core, a_meter
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -5,10 +5,10 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 import pytest_asyncio
 
-from tests.builders import a_profile
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact, running_etcd
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact, running_etcd
+from tests.helpers.objects.builders import a_profile
+from tests.helpers.server.process import ServerProcess
 
 
 @pytest.fixture(scope="module")

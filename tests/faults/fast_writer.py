@@ -7,9 +7,9 @@ import asyncio
 from collections.abc import Iterator
 
 from apis.meta.encoding import codec
-from tests.builders import a_shoot
-from tests.harness.api import Api
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import a_shoot
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 BATCH = 20
 """The number of objects that each writer creates before it deletes them."""

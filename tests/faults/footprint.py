@@ -6,7 +6,7 @@ from pathlib import Path
 
 import aiohttp
 
-from tests.harness.metrics import open_watches
+from tests.helpers.monitoring.metrics import open_watches
 
 
 @dataclass(frozen=True, slots=True)

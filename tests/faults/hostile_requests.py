@@ -5,9 +5,9 @@ from collections.abc import Callable
 from typing import Any
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota, a_shoot, a_worker
-from tests.harness.api import Object
-from tests.harness.server import GROUP_PATH
+from tests.helpers.clients.api import Object
+from tests.helpers.objects.builders import a_quota, a_shoot, a_worker
+from tests.helpers.server.process import GROUP_PATH
 
 
 def quota_with(**metadata: Any) -> Object:

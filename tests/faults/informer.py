@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 import aiohttp
 
 from apis.meta.encoding import codec
-from tests.harness.api import Api, Object
-from tests.harness.server import GROUP_PATH
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.waiting import until
 
 Change = tuple[int, str, str]
 """resourceVersion, type, name."""

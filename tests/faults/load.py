@@ -11,9 +11,9 @@ from contextlib import asynccontextmanager
 
 import aiohttp
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 from tests.faults.response_checker import LABEL, Outcome, ResponseChecker
-from tests.harness.api import Answer, Api
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 
 NAMESPACES = ("garden-a", "garden-b", "garden-c")
 TOTAL = "total"

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from tests.harness.api import Answer, Object
+from tests.helpers.clients.api import Answer, Object
 
 LABEL = "faults/token"
 """A label with a unique token per create, which shows which request created an object."""

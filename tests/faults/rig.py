@@ -9,12 +9,12 @@ from pathlib import Path
 
 import aiohttp
 
-from tests.etcd_process import EtcdProcess
 from tests.faults.footprint import footprint, metrics
 from tests.faults.load import Load, attempt, create_quotas
-from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact, verify_in_new_process
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.etcd.inspection import assert_exact, verify_in_new_process
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.server.process import ServerProcess
 
 FIGURES = {
     "txns": "quotaapi_etcd_txns_total",

@@ -12,7 +12,6 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.faults.footprint import metrics
 from tests.faults.hostile_requests import (
     BODIES,
@@ -21,10 +20,11 @@ from tests.faults.hostile_requests import (
     Request,
     request_named,
 )
-from tests.harness.api import Answer, Api
-from tests.harness.etcd import assert_exact, running_etcd
-from tests.harness.metrics import open_watches
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.etcd.inspection import assert_exact, running_etcd
+from tests.helpers.monitoring.metrics import open_watches
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -10,11 +10,11 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict, Unavailable
 from quotaapi.controllers.quotas.resync import recount_and_repair
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.leader_replica import QUOTA, leader_replica
-from tests.fakes.memory_backend import MemoryBackend
-from tests.harness.api import Object
-from tests.unit.admission.quota.replica import Replica, replica
+from tests.helpers.clients.api import Object
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.in_process.leader_replica import QUOTA, leader_replica
+from tests.helpers.in_process.replica import Replica, replica
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 

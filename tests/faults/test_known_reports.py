@@ -9,8 +9,8 @@ from collections.abc import Mapping
 
 import pytest
 
-from tests.builders import a_binding, a_quota, a_shoot, a_worker, an_object
-from tests.harness.api import Api, Object
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.objects.builders import a_binding, a_quota, a_shoot, a_worker, an_object
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 

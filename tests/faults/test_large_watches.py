@@ -7,8 +7,8 @@ from contextlib import ExitStack, closing
 import pytest
 
 from apis.meta.encoding.codec import decode_json
-from tests.builders import a_binding, a_profile, a_shoot
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.objects.builders import a_binding, a_profile, a_shoot
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
 

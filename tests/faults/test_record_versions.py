@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.faults.filling import call
 from tests.faults.load import Load, create_quotas
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact, running_etcd
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.filling import call
+from tests.helpers.etcd.inspection import assert_exact, running_etcd
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.builders import a_shoot, a_worker
 from tests.faults.response_checker import LABEL, ResponseChecker
-from tests.harness.api import Answer, Object
+from tests.helpers.clients.api import Answer, Object
+from tests.helpers.objects.builders import a_shoot, a_worker
 
 
 def stored(name: str, *, size: int = 1, token: str = "t") -> Object:

@@ -14,9 +14,9 @@ import aiohttp
 import pytest
 
 from tests.faults.load import Load, create_quotas
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact, running_etcd
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact, running_etcd
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -15,9 +15,9 @@ from quotaapi.__main__ import main
 from storage.etcd.records import FORMAT
 from tests.formats.samples import DIRECTORY, dump_store, read_answers
 from tests.formats.story import NAMESPACES, START, tell_story
-from tests.harness.etcd import running_etcd
-from tests.harness.set_clock import SetClock
-from tests.harness.timed_installation import timed_installation
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import timed_installation
 
 _DAYS = "from=2026-11-01&to=2026-12-02"
 _THREE_DAYS_IN_SECONDS = 3 * 24 * 3600

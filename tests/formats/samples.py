@@ -15,8 +15,8 @@ from typing import Any
 from apis.meta.storage.record import Record
 from quotaapi.cli.transfer.export_file import read_records
 from storage.etcd import wire
-from tests.faults.filling import call
-from tests.harness.api import Api, Object
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.filling import call
 
 DIRECTORY = Path(__file__).parent
 NOW = datetime(2026, 12, 2, 12, tzinfo=UTC)

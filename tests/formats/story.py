@@ -13,13 +13,13 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims.claim_format import RESERVATIONS, claim_name, reservations_annotation
 from quotaapi.meter.claims.rule import AdmittedRequest, Version
-from tests import builders
 from tests.formats.samples import NOW
-from tests.harness.api import Api, Object
-from tests.harness.cluster_reports import report_entries
-from tests.harness.etcd import current_revision
-from tests.harness.set_clock import SetClock
-from tests.harness.timed_installation import TimedInstallation
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.inspection import current_revision
+from tests.helpers.meter.cluster_reports import report_entries
+from tests.helpers.objects import builders
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import TimedInstallation
 
 GPU = "requests.nvidia.com/gpu"
 NAMESPACES: dict[str, dict[str, str]] = {

@@ -9,7 +9,6 @@ import orjson
 import pytest
 
 from quotaapi.__main__ import main
-from tests.builders import a_claim, an_object
 from tests.formats.samples import (
     NOW,
     fill_store,
@@ -17,10 +16,11 @@ from tests.formats.samples import (
     sample_folders,
 )
 from tests.formats.story import GPU, NAMESPACES
-from tests.harness.api import Object
-from tests.harness.etcd import assert_exact, current_revision, running_etcd
-from tests.harness.set_clock import SetClock
-from tests.harness.timed_installation import timed_installation
+from tests.helpers.clients.api import Object
+from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
+from tests.helpers.objects.builders import a_claim, an_object
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import timed_installation
 
 FILES = [file for folder in sample_folders() for file in sorted(folder.glob("*.jsonl"))]
 

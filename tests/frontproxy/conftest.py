@@ -10,9 +10,9 @@ from uuid import uuid4
 
 import pytest
 
-from tests.frontproxy.cluster import Cluster
-from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig
-from tests.harness.etcd import running_etcd
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.server.aggregated import Authorities, BehindCluster, kubeconfig
 
 
 @pytest.fixture(scope="module")

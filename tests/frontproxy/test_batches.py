@@ -8,10 +8,10 @@ import aiohttp
 import pytest
 
 from apis.meta.encoding.codec import decode_leniently, encode
-from tests.builders import a_claim
-from tests.frontproxy.cluster import ACCESS_REVIEWS
-from tests.harness.server import GROUP_PATH
-from tests.waiting import until
+from tests.helpers.fakes.host_cluster import ACCESS_REVIEWS
+from tests.helpers.objects.builders import a_claim
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -9,13 +9,13 @@ import pytest
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.facts import mentions
-from tests.frontproxy.cluster import EVENTS, Cluster
-from tests.frontproxy.scene import Authorities, BehindCluster
-from tests.harness.api import path_of
-from tests.harness.set_clock import SetClock
-from tests.waiting import until
+from tests.helpers.clients.api import path_of
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.host_cluster import EVENTS, Cluster
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.aggregated import Authorities, BehindCluster
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from tests.frontproxy.cluster import Cluster
-from tests.frontproxy.pki import Authority
-from tests.frontproxy.scene import Authorities, BehindCluster, kubeconfig
-from tests.waiting import until
+from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.network.pki import Authority
+from tests.helpers.server.aggregated import Authorities, BehindCluster, kubeconfig
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from apis.meta.types.times import parse_rfc3339
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 USER = {"Authorization": "Bearer secret"}
 

@@ -19,11 +19,11 @@ from quotaapi.apiserver.admission_sources.cluster_source import ClusterSource
 from quotaapi.apiserver.composition.secure_serving import ClusterTasks
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
-from tests.admission_configurations import a_policy, a_resource_quota, an_object
-from tests.facts import mentions
-from tests.frontproxy.cluster import Cluster
-from tests.frontproxy.scene import kubeconfig
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.objects.admission_configurations import a_policy, a_resource_quota, an_object
+from tests.helpers.server.aggregated import kubeconfig
+from tests.helpers.waiting import until
 
 LIMIT = ParamKind("example.com/v1", "Limit")
 

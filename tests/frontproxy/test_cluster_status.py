@@ -4,7 +4,7 @@ import pytest
 
 from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH
-from tests.builders import a_metered_cluster, an_entry
+from tests.helpers.objects.builders import a_metered_cluster, an_entry
 
 pytestmark = pytest.mark.integration
 

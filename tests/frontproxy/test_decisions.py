@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from tests.builders import a_quota
-from tests.frontproxy.cluster import ACCESS_REVIEWS, TOKEN, TOKEN_REVIEWS
-from tests.frontproxy.pki import Pair
-from tests.frontproxy.scene import Authorities
+from tests.helpers.fakes.host_cluster import ACCESS_REVIEWS, TOKEN, TOKEN_REVIEWS
+from tests.helpers.network.pki import Pair
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.aggregated import Authorities
 
 pytestmark = pytest.mark.integration
 

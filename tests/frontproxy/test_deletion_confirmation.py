@@ -4,8 +4,8 @@ import pytest
 
 from admission.plugins.gardener.deletion_confirmation import CONFIRMS_DELETION
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 
 pytestmark = pytest.mark.integration
 

@@ -10,12 +10,12 @@ import pytest
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot, a_worker
-from tests.frontproxy.cluster import EVENTS, Cluster
-from tests.frontproxy.scene import Authorities, BehindCluster
-from tests.harness.api import path_of
-from tests.harness.etcd import running_etcd
-from tests.waiting import until
+from tests.helpers.clients.api import path_of
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.fakes.host_cluster import EVENTS, Cluster
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.server.aggregated import Authorities, BehindCluster
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

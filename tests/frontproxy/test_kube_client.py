@@ -12,9 +12,9 @@ from kubernetes.aio.config import incluster_config
 from quotaapi.kube.api_client import RELOAD_SECONDS, KubeClient
 from quotaapi.kube.errors import KubeUnavailable, NotFound
 from quotaapi.kube.kube_api import ClusterAccessError
-from tests.fakes.clock import Clock
-from tests.frontproxy.cluster import TOKEN, Cluster
-from tests.frontproxy.scene import Authorities, kubeconfig
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.fakes.host_cluster import TOKEN, Cluster
+from tests.helpers.server.aggregated import Authorities, kubeconfig
 
 pytestmark = pytest.mark.integration
 

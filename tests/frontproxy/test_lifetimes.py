@@ -7,10 +7,10 @@ import pytest
 
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.facts import mentions
-from tests.frontproxy.pki import Pair
-from tests.frontproxy.scene import Authorities, BehindCluster
+from tests.helpers.facts import mentions
+from tests.helpers.network.pki import Pair
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.aggregated import Authorities, BehindCluster
 
 pytestmark = pytest.mark.integration
 

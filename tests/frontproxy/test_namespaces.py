@@ -5,11 +5,11 @@ from typing import Any
 import pytest
 import requests
 
-from tests.builders import a_binding, a_quota
-from tests.facts import mentions
-from tests.frontproxy.pki import Pair
-from tests.frontproxy.scene import Authorities, BehindCluster
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.network.pki import Pair
+from tests.helpers.objects.builders import a_binding, a_quota
+from tests.helpers.server.aggregated import Authorities, BehindCluster
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from tests.admission_configurations import SHOOT_COUNT, a_resource_quota
-from tests.builders import a_binding, a_profile, a_shoot, an_object
-from tests.harness.api import path_of
-from tests.harness.server import ROOT
-from tests.waiting import until
+from tests.helpers.clients.api import path_of
+from tests.helpers.objects.admission_configurations import SHOOT_COUNT, a_resource_quota
+from tests.helpers.objects.builders import a_binding, a_profile, a_shoot, an_object
+from tests.helpers.server.process import ROOT
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -19,12 +19,12 @@ from quotaapi.cli.register.etcd_secret import etcd_files
 from quotaapi.cli.register.objects import ServiceLocation, path_of, registration, secret_data
 from quotaapi.https.pki import LEAF
 from quotaapi.https.service_certificate import issue_service_certificate
-from tests.facts import mentions
-from tests.frontproxy.cluster import Cluster
-from tests.frontproxy.pki import Pair
-from tests.frontproxy.scene import Authorities, kubeconfig
-from tests.harness.ports import reserved_port
-from tests.harness.python_process import python
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.network.pki import Pair
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.server.aggregated import Authorities, kubeconfig
+from tests.helpers.server.python_process import python
 
 pytestmark = pytest.mark.integration
 

@@ -11,10 +11,10 @@ import aiohttp
 import pytest
 
 from apis.meta.encoding.codec import decode_json
-from tests.builders import a_quota
-from tests.frontproxy.scene import Authorities, BehindCluster, forwarding
-from tests.harness.server import GROUP_PATH
-from tests.waiting import until
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.aggregated import Authorities, BehindCluster, forwarding
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
 

@@ -10,12 +10,12 @@ import pytest
 from quotaapi.__main__ import main
 from storage.etcd import wire
 from storage.etcd.client import Client
-from tests.builders import a_profile
-from tests.etcd_process import EtcdProcess
-from tests.frontproxy.cluster import Cluster
-from tests.frontproxy.scene import Authorities, BehindCluster
-from tests.harness.etcd import run_verify, running_etcd
-from tests.waiting import until
+from tests.helpers.etcd.inspection import run_verify, running_etcd
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.objects.builders import a_profile
+from tests.helpers.server.aggregated import Authorities, BehindCluster
+from tests.helpers.waiting import until
 
 CONFIG_MAP = "/api/v1/namespaces/garden/configmaps/quotaapi-store"
 USER = {"Authorization": "Bearer secret"}

@@ -11,11 +11,11 @@ import pytest
 
 from apis.meta.encoding.codec import encode, encode_yaml
 from quotaapi.apiserver.tenants.limits import TenantLimits
-from tests.builders import a_claim, a_quota
-from tests.facts import mentions
-from tests.harness.api import Api, path_of
-from tests.harness.server import GROUP_PATH
-from tests.waiting import until
+from tests.helpers.clients.api import Api, path_of
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -15,11 +15,11 @@ from admission.plugins.bounds.storage_limits import Space
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.encoding import codec
 from apis.meta.values import Object
-from tests.builders import API_VERSION, a_binding, a_profile, a_quota, a_request, a_shoot, an_object
-from tests.facts import mentions
-from tests.frontproxy.cluster import Cluster
-from tests.frontproxy.scene import Authorities, BehindCluster
-from tests.harness.api import path_of
+from tests.helpers.clients.api import path_of
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.objects.builders import API_VERSION, a_binding, a_profile, a_quota, a_request, a_shoot, an_object
+from tests.helpers.server.aggregated import Authorities, BehindCluster
 
 pytestmark = pytest.mark.integration
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from apis.meta.clock import utc_now
-from tests.builders import a_claim
-from tests.frontproxy.scene import BehindCluster
+from tests.helpers.objects.builders import a_claim
+from tests.helpers.server.aggregated import BehindCluster
 
 pytestmark = pytest.mark.integration
 

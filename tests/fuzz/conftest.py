@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.fuzz.target import Target
-from tests.harness.etcd import running_etcd
-from tests.harness.server import ServerProcess
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.server.process import ServerProcess
 
 QUIET = ("--etcd-compaction-interval", "1h", "--resync-interval", "1h")
 SHORT = ("--request-timeout", "5s", "--min-request-timeout", "1s")

@@ -14,8 +14,8 @@ from apis.meta.encoding import codec
 from apis.meta.values import Object
 from tests.fuzz.target import SEED
 from tests.fuzz.wire import Headers
-from tests.harness.api import PLURALS
-from tests.harness.server import GROUP_PATH
+from tests.helpers.clients.api import PLURALS
+from tests.helpers.server.process import GROUP_PATH
 
 NAMESPACES: Final = ("garden-trial", "garden-dev", "empty")
 NAMES: Final = tuple(obj["metadata"]["name"] for obj in SEED)

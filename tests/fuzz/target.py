@@ -9,11 +9,11 @@ import requests
 from apis.garden.v1beta1.common.fields import is_protected
 from apis.meta.encoding import codec
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, an_object
 from tests.fuzz.wire import Answer, Wire, request
-from tests.harness.api import path_of
-from tests.harness.etcd import Fingerprint, fingerprint
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import path_of
+from tests.helpers.etcd.inspection import Fingerprint, fingerprint
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, an_object
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 SEED: Final[tuple[Object, ...]] = (
     a_profile(),

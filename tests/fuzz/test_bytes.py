@@ -9,11 +9,11 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota
 from tests.fuzz.strategies import GARBAGE
 from tests.fuzz.target import Target
 from tests.fuzz.wire import Answer, request
-from tests.harness.server import GROUP_PATH
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

@@ -12,7 +12,7 @@ from apis.meta.values import Object
 from tests.fuzz.options import OK, OPTIONS, Given, every_option
 from tests.fuzz.target import SEED, Target
 from tests.fuzz.wire import request
-from tests.harness.server import GROUP_PATH
+from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

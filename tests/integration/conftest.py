@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from tests.etcd_process import EtcdProcess
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact, current_revision, running_etcd
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 EMPTYING_ORDER = (
     "Meter",

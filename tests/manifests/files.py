@@ -7,7 +7,7 @@ import os
 
 import pytest
 
-from tests.harness.server import ROOT
+from tests.helpers.server.process import ROOT
 
 MANIFESTS = ROOT.parent / "shared" / "manifests"
 

@@ -4,7 +4,7 @@ import pytest
 import yaml
 
 from apis.meta.values import Object
-from tests.admission_examples import charge_by
+from tests.helpers.objects.admission_examples import charge_by
 from tests.manifests.files import MANIFESTS
 
 CHARGES = {

@@ -20,13 +20,13 @@ from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from quotaapi.apiserver.certificates.data_dir import ensure_certificates
 from quotaapi.https.pki import LEAF, KeyPair, LeafTemplate, issue_leaf, subject
-from tests.admission_configurations import a_policy, a_policy_binding, a_rule
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.etcd_process import EtcdProcess
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import Api
-from tests.harness.server import ServerProcess
-from tests.monitoring.prometheus import BINARY, PROMTOOL, RULES, Object, Prometheus, impatient_rules
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.monitoring.prometheus import BINARY, PROMTOOL, RULES, Object, Prometheus, impatient_rules
+from tests.helpers.objects.admission_configurations import a_policy, a_policy_binding, a_rule
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
 
 ETCD_BYTES = 8 << 20
 QUOTA_KEY = base64.b64encode(b"/registry/garden.sapcloud.io/quotas/garden-trial/quota").decode()

@@ -10,12 +10,12 @@ import pytest
 import pytest_asyncio
 
 from apis.meta.encoding.codec import decode_json
-from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.api import Api
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ROOT, ServerProcess
-from tests.monitoring.load import prepare, watch, work
-from tests.monitoring.prometheus import BINARY, JOB, Prometheus
+from tests.helpers.clients.api import Api
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.monitoring.load import prepare, watch, work
+from tests.helpers.monitoring.prometheus import BINARY, JOB, Prometheus
+from tests.helpers.server.process import ROOT, ServerProcess
 
 pytestmark = [
     pytest.mark.slow,

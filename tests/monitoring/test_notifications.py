@@ -17,12 +17,12 @@ from aiohttp.test_utils import RawTestServer
 
 from apis.meta.types.quantity import NANOS, nanos_of, text_of
 from apis.meta.values import Object
-from tests.builders import a_claim, a_quota, a_request
-from tests.harness.api import Api
-from tests.harness.ports import reserved_port
-from tests.harness.server import ServerProcess
-from tests.monitoring.prometheus import BINARY, RULES, Prometheus, impatient_rules
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.monitoring.prometheus import BINARY, RULES, Prometheus, impatient_rules
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_claim, a_quota, a_request
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 ALERTMANAGER = shutil.which("prometheus-alertmanager") or shutil.which("alertmanager")
 GPU = "example.com/gpu"

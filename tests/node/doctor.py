@@ -4,7 +4,7 @@ import re
 import sys
 from textwrap import indent
 
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 from tests.node.node import Node, until
 
 

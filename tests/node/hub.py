@@ -9,13 +9,13 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-from tests.e2e.cluster import RealCluster
-from tests.e2e.clusters_guide import write_contexts
 from tests.e2e.conftest import quotaapi, served
-from tests.e2e.metering import Metering
-from tests.frontproxy.pki import SERVICE_NAMES
-from tests.harness.balancer import Balancer
-from tests.harness.etcd import running_etcd
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.clusters_guide import write_contexts
+from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.network.balancer import Balancer
+from tests.helpers.network.pki import SERVICE_NAMES
 
 
 def main(folder: Path, address: str) -> None:

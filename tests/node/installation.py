@@ -9,9 +9,9 @@ from tempfile import TemporaryDirectory
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
 from hack.release_files import package_chart
-from tests.documented import example
-from tests.harness.api import Object
-from tests.harness.server import GROUP_PATH
+from tests.helpers.clients.api import Object
+from tests.helpers.documented import example
+from tests.helpers.server.process import GROUP_PATH
 from tests.node.node import BUSYBOX, TIMEOUT, Node, decode, until
 
 NAMESPACE = "quotaapi"

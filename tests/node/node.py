@@ -8,8 +8,8 @@ from pathlib import Path
 from tempfile import TemporaryFile
 
 from apis.meta.encoding import codec
-from tests.harness.api import Object
-from tests.harness.server import ROOT
+from tests.helpers.clients.api import Object
+from tests.helpers.server.process import ROOT
 
 WAIT_SECONDS = 300
 """The bound of every wait. Most take seconds."""

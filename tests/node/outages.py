@@ -3,7 +3,7 @@
 from datetime import datetime
 
 from apis.meta.clock import utc_now
-from tests.harness.server import GROUP_PATH
+from tests.helpers.server.process import GROUP_PATH
 from tests.node.installation import OURS, Team
 from tests.node.node import TIMEOUT, Node, decode, until
 

@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 import requests
 
-from tests.documented import example
-from tests.harness.demo import running_demo
-from tests.harness.server import ROOT
+from tests.helpers.documented import example
+from tests.helpers.server.demo import running_demo
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1200)]
 

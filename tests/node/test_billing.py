@@ -7,7 +7,7 @@ import pytest
 
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
-from tests.harness.api import Object
+from tests.helpers.clients.api import Object
 from tests.node.installation import Team, pod_spec, wait_until_whole
 from tests.node.node import TIMEOUT, Node, until
 

@@ -14,8 +14,8 @@ import pytest
 
 from apis.meta.encoding import codec
 from quotaapi.meter.eviction.pod_api import EVICTED, NOTICE
-from tests.documented import example
-from tests.harness.api import Object
+from tests.helpers.clients.api import Object
+from tests.helpers.documented import example
 from tests.node.installation import BACKGROUND, Team, ensure_installed, pod_spec
 from tests.node.node import TIMEOUT, WAIT_SECONDS, Node, until
 

@@ -12,8 +12,8 @@ from uuid import uuid4
 
 import pytest
 
-from tests.documented import example
-from tests.harness.api import Object
+from tests.helpers.clients.api import Object
+from tests.helpers.documented import example
 from tests.node.installation import Team
 from tests.node.node import BUSYBOX, Node, until
 from tests.node.outages import now

@@ -12,8 +12,8 @@ import pytest
 
 from admission.meter_pricing.limited_metrics import MAX_ADDED_NAMES
 from apis.meta.encoding import codec
-from tests.documented import example
-from tests.harness.api import Object
+from tests.helpers.clients.api import Object
+from tests.helpers.documented import example
 from tests.node.installation import Team, pod_spec
 from tests.node.node import TIMEOUT, Node, until
 

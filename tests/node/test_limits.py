@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.documented import example
+from tests.helpers.documented import example
 from tests.node.doctor import first_error
 from tests.node.installation import OURS, Team, our_pods, pod_spec
 from tests.node.node import TIMEOUT, Node, until

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 import pytest
 
 from apis.meta.encoding import codec
-from tests.documented import example
+from tests.helpers.documented import example
 from tests.node.installation import BACKGROUND, OURS, Team, our_pods, pod_spec, wait_until_whole
 from tests.node.node import TIMEOUT, Node, decode, until
 from tests.node.outages import gaps_since, now

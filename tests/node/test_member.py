@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.clusters_guide import commands
-from tests.facts import mentions
-from tests.harness.server import ROOT
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.clusters_guide import commands
+from tests.helpers.server.process import ROOT
 from tests.node.installation import Team, our_pods, pod_spec, uninstall, wait_until_removed
 from tests.node.node import BUSYBOX, Node, until
 

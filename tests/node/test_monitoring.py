@@ -5,8 +5,8 @@ from urllib.parse import urlencode
 
 import pytest
 
-from tests.documented import example
-from tests.harness.api import Object
+from tests.helpers.clients.api import Object
+from tests.helpers.documented import example
 from tests.node.installation import OURS
 from tests.node.node import BUSYBOX, TIMEOUT, Node, decode, until
 

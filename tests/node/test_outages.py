@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding import codec
-from tests.documented import example
+from tests.helpers.documented import example
 from tests.node.doctor import diagnosis, first_error, follow, until_first_error
 from tests.node.installation import OURS, Team, pod_spec, wait_until_whole
 from tests.node.node import TIMEOUT, Node, until

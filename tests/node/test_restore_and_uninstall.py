@@ -11,9 +11,9 @@ import pytest
 
 from apis.meta.encoding import codec
 from hack.release_files import copy_operator_files
-from tests.documented import example
-from tests.harness.api import Object
-from tests.harness.server import GROUP_PATH, ROOT
+from tests.helpers.clients.api import Object
+from tests.helpers.documented import example
+from tests.helpers.server.process import GROUP_PATH, ROOT
 from tests.node.doctor import diagnosis, follow, until_first_error
 from tests.node.installation import (
     OURS,

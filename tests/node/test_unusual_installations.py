@@ -5,9 +5,9 @@ This file sorts last, because it removes the installation on which the pods of `
 
 import pytest
 
-from tests.documented import example
-from tests.harness.chart import Object, Objects, hooks_of, registration_job, rendered
-from tests.harness.server import ROOT
+from tests.helpers.documented import example
+from tests.helpers.server.chart import Object, Objects, hooks_of, registration_job, rendered
+from tests.helpers.server.process import ROOT
 from tests.node.doctor import first_error, follow, until_first_error
 from tests.node.installation import OURS, install, uninstall, wait_until_removed, wait_until_whole
 from tests.node.node import TIMEOUT, Node, until

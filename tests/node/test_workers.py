@@ -15,7 +15,7 @@ import pytest
 
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
-from tests.harness.api import Object
+from tests.helpers.clients.api import Object
 from tests.node.doctor import first_error, follow
 from tests.node.installation import OURS, Team, pod_spec, wait_until_whole
 from tests.node.node import BUSYBOX, TIMEOUT, Node, until

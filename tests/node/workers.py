@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from tests.documented import example
+from tests.helpers.documented import example
 from tests.node.installation import NAMESPACE, OURS, Team, uninstall, wait_until_whole
 from tests.node.node import TIMEOUT, Node
 

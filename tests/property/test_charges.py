@@ -10,8 +10,8 @@ from admission.shoots.prices.demand import is_reduction, same_demand
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from tests.admission_examples import charge_by
-from tests.builders import a_shoot
+from tests.helpers.objects.admission_examples import charge_by
+from tests.helpers.objects.builders import a_shoot
 
 MACHINES = ("small", "large", "gpu")
 VOLUMES = ("gp2", "io1")

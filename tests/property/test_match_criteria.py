@@ -7,7 +7,7 @@ from admission.attributes import Attributes
 from admission.policy.registration.match_criteria import MatchCriteria, is_for_group
 from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
 from apis.meta.values import Object
-from tests.admission_examples import creating, removing, updating
+from tests.helpers.objects.admission_examples import creating, removing, updating
 
 GROUP = SHOOT.group
 VERSION = SHOOT.version

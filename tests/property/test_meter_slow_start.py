@@ -15,7 +15,7 @@ from quotaapi.meter.workloads.slow_start import (
     shape_of,
     workload_of,
 )
-from tests.builders import a_pod
+from tests.helpers.objects.builders import a_pod
 
 SECONDS = 45.0
 SHAPE = Shape(0)

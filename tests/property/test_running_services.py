@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from quotaapi.meter.workloads.running_services import MAX_REMEMBERED, MEMORY_SECONDS, RunningServices, Use
 from quotaapi.meter.workloads.slow_start import Workload
-from tests.fakes.clock import Clock
+from tests.helpers.fakes.clock import Clock
 
 SERVICES = [Workload("shop", "Deployment", "web"), Workload("lab", "Deployment", "web")]
 METRICS = ("cpu", "gpu", "storage")

@@ -14,8 +14,8 @@ from storage.cache.watch_cache import WatchCache, event_filter
 from storage.interface import Event, Expired, ListOptions, Predicate, RawEvent
 from storage.stack import CacheLimits, Stack
 from storage.versioner import list_version, revision_of
-from tests.fakes.memory_backend import MemoryBackend
-from tests.storage_kit import EXTRACTS, SHOOTS, a_put, a_record, running, shoot_key, take
+from tests.helpers.etcd.storage_kit import EXTRACTS, SHOOTS, a_put, a_record, running, shoot_key, take
+from tests.helpers.fakes.memory_backend import MemoryBackend
 
 NAMESPACES = ("garden-a", "garden-ab", "garden-b")
 KEYS = [shoot_key(name, namespace) for namespace in NAMESPACES for name in ("x", "y", "z")] + [

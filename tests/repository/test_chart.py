@@ -9,8 +9,8 @@ import yaml
 from hack.generate_chart import CHART, README, generated_files
 from quotaapi.__main__ import main
 from quotaapi.cli.register.objects import ServiceLocation, registration
-from tests.documented import example
-from tests.harness.chart import (
+from tests.helpers.documented import example
+from tests.helpers.server.chart import (
     EVERYTHING,
     TRIAL,
     Object,

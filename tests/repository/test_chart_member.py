@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.facts import mentions
-from tests.harness.chart import Object, helm, rendered
+from tests.helpers.facts import mentions
+from tests.helpers.server.chart import Object, helm, rendered
 
 HUB = {"url": "https://hub.example.com:7443/prefix", "kubeconfig": "first"}
 MEMBER: Object = {

@@ -4,8 +4,8 @@ import re
 
 import yaml
 
-from tests.documented import example
-from tests.harness.chart import EVERYTHING, Object, Objects, by_name, helm, rendered
+from tests.helpers.documented import example
+from tests.helpers.server.chart import EVERYTHING, Object, Objects, by_name, helm, rendered
 
 DIGEST = "sha256:" + "ab" * 32
 WORKLOADS = ("Deployment", "StatefulSet", "Job", "CronJob")

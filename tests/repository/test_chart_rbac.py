@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.harness.chart import EVERYTHING, Object, Objects, hooks_of, rendered
-from tests.harness.server import ROOT
+from tests.helpers.server.chart import EVERYTHING, Object, Objects, hooks_of, rendered
+from tests.helpers.server.process import ROOT
 
 VALUES = {**EVERYTHING, "meter": {"deletionPolicy": True, "evict": True, "kueue": True}}
 READS = {"get", "list", "watch"}

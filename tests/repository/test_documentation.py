@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import apis
-from tests.documented import example
+from tests.helpers.documented import example
 
 ROOT = Path(apis.__file__).parent.parent
 PAGES = sorted(
@@ -107,7 +107,7 @@ def test_the_examples_that_tests_ask_for_exist() -> None:
     asked = {
         pair
         for text in sources().values()
-        if re.search(r"^from tests\.documented import", text, re.MULTILINE)
+        if re.search(r"^from tests\.helpers\.documented import", text, re.MULTILINE)
         for pair in examples_asked_for(text)
     }
 

@@ -11,7 +11,7 @@ import yaml
 from apis.meta.encoding.codec import decode_json
 from hack.release_files import CHART, ROOT, ReleaseError, build_release, version_problems
 from quotaapi import __version__
-from tests.harness.chart import by_name, run
+from tests.helpers.server.chart import by_name, run
 
 IMAGE = "registry.example.com/team/quotaapi"
 RELEASED = f"# Changelog\n\n## {__version__} (2030-01-01)\n"

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.server import ROOT
+from tests.helpers.server.process import ROOT
 
 SNAPSHOT_BYTES = 4096 + 32
 

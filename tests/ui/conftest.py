@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.builders import a_profile
-from tests.ui.browser import Browser, chromium
-from tests.ui.installation import Installation, installed
+from tests.helpers.objects.builders import a_profile
+from tests.helpers.ui.browser import Browser, chromium
+from tests.helpers.ui.installation import Installation, installed
 
 
 @pytest.fixture(scope="module")

@@ -11,11 +11,11 @@ from urllib.parse import parse_qsl, urljoin, urlsplit
 
 import pytest
 
-from tests.builders import a_claim, a_quota, an_object
-from tests.harness.api import Object
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, fetch, installed
-from tests.ui.reader import Reader
+from tests.helpers.clients.api import Object
+from tests.helpers.objects.builders import a_claim, a_quota, an_object
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.reader import Reader
 
 pytestmark = pytest.mark.integration
 

@@ -12,14 +12,14 @@ from xml.etree.ElementTree import Element
 
 import pytest
 
-from tests.builders import a_claim, a_quota
-from tests.facts import mentions
-from tests.harness.api import Object
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, fetch, installed
-from tests.ui.notices import EFFECT
-from tests.ui.reader import Reader, text_of
-from tests.waiting import wait_until
+from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.notices import EFFECT
+from tests.helpers.ui.reader import Reader, text_of
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

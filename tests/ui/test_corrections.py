@@ -10,13 +10,13 @@ from uuid import uuid4
 
 import pytest
 
-from tests.builders import a_claim, a_correction, a_quota
-from tests.facts import mentions
-from tests.harness.api import Object
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, fetch, installed
-from tests.ui.reader import Reader, text_of
-from tests.ui.totals import number_in
+from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_correction, a_quota
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.reader import Reader, text_of
+from tests.helpers.ui.totals import number_in
 
 pytestmark = pytest.mark.integration
 

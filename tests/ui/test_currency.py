@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot
-from tests.ui.installation import ADMIN, installed
-from tests.ui.reader import Reader
+from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot
+from tests.helpers.ui.installation import ADMIN, installed
+from tests.helpers.ui.reader import Reader
 
 pytestmark = pytest.mark.integration
 

@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 import pytest
 
 from apis.garden.v1beta1.metering.quotaclaim import MAX_AMOUNT
-from tests.builders import a_claim, a_quota, a_request
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.objects.builders import a_claim, a_quota, a_request
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
 
 pytestmark = pytest.mark.integration
 

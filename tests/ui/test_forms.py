@@ -5,14 +5,14 @@ import re
 
 import pytest
 
-from tests.builders import (
+from tests.helpers.facts import mentions, numbers_in
+from tests.helpers.objects.builders import (
     MACHINES,
     a_binding,
     a_profile,
     a_quota,
 )
-from tests.facts import mentions, numbers_in
-from tests.ui.form_setup import (
+from tests.helpers.ui.form_setup import (
     admin,
     ask,
     home,
@@ -22,10 +22,10 @@ from tests.ui.form_setup import (
     unchanged,
     user_view,
 )
-from tests.ui.installation import ADMIN, OPERATOR
-from tests.ui.notices import EFFECT, ERROR, WARNING
-from tests.ui.reader import Reader
-from tests.waiting import until
+from tests.helpers.ui.installation import ADMIN, OPERATOR
+from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
+from tests.helpers.ui.reader import Reader
+from tests.helpers.waiting import until
 
 __all__ = ["home", "namespace", "team", "unchanged"]  # Fixtures
 

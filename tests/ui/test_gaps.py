@@ -7,11 +7,11 @@ from urllib.parse import urljoin
 
 import pytest
 
-from tests.builders import a_claim, a_meter, a_metered_cluster
-from tests.facts import mentions
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, fetch, installed
-from tests.ui.reader import Reader
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_meter, a_metered_cluster
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, fetch, installed
+from tests.helpers.ui.reader import Reader
 
 pytestmark = pytest.mark.integration
 

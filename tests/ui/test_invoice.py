@@ -14,14 +14,14 @@ from selenium.webdriver.common.by import By
 
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.story_requests import StoryRequest
-from tests.documented import example
-from tests.harness.server import GROUP_PATH
-from tests.harness.set_clock import SetClock
-from tests.ui.browser import Browser
-from tests.ui.installation import ADMIN, Installation, fetch, installed
-from tests.ui.reader import Reader
-from tests.ui.totals import number_in, wrong_totals
-from tests.waiting import wait_until
+from tests.helpers.documented import example
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.browser import Browser
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.reader import Reader
+from tests.helpers.ui.totals import number_in, wrong_totals
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

@@ -9,12 +9,12 @@ from collections.abc import Iterator
 import pytest
 
 from quotaapi.cli.ui import run
-from tests.builders import a_quota
-from tests.facts import mentions
-from tests.harness.etcd import running_etcd
-from tests.harness.server import ServerProcess
-from tests.ui.installation import fetch, running_ui
-from tests.waiting import until
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.ui.installation import fetch, running_ui
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

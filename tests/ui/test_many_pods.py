@@ -6,8 +6,8 @@ import pytest
 
 from quotaapi.console.readers.object_reader import MAX_PODS
 from quotaapi.console.web.views.in_use import MAX_GROUPS
-from tests.ui.installation import ADMIN, Installation, installed
-from tests.ui.many_pods import (
+from tests.helpers.ui.installation import ADMIN, Installation, installed
+from tests.helpers.ui.many_pods import (
     LARGEST_POD,
     LARGEST_WORKLOAD,
     QUOTA,
@@ -16,8 +16,8 @@ from tests.ui.many_pods import (
     first_in_the_plugin,
     first_in_the_web_ui,
 )
-from tests.ui.reader import Reader
-from tests.ui.totals import number_in, wrong_totals
+from tests.helpers.ui.reader import Reader
+from tests.helpers.ui.totals import number_in, wrong_totals
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

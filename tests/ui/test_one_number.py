@@ -18,12 +18,12 @@ import pytest
 from hypothesis import HealthCheck, Phase, example, given, settings
 from hypothesis import strategies as st
 
-from tests.builders import a_claim, a_quota, an_object
-from tests.harness.api import Object
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, fetch, installed
-from tests.ui.reader import Reader
-from tests.ui.totals import number_in, wrong_totals
+from tests.helpers.clients.api import Object
+from tests.helpers.objects.builders import a_claim, a_quota, an_object
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.reader import Reader
+from tests.helpers.ui.totals import number_in, wrong_totals
 
 pytestmark = pytest.mark.integration
 

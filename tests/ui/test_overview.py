@@ -9,13 +9,13 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from tests.builders import a_claim, a_meter, a_quota
-from tests.harness.api import Object
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, OPERATOR, RULES, Installation, installed
-from tests.ui.reader import Reader
-from tests.ui.totals import number_in
-from tests.waiting import wait_until
+from tests.helpers.clients.api import Object
+from tests.helpers.objects.builders import a_claim, a_meter, a_quota
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, OPERATOR, RULES, Installation, installed
+from tests.helpers.ui.reader import Reader
+from tests.helpers.ui.totals import number_in
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

@@ -6,13 +6,13 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.builders import a_claim, a_meter, a_metered_cluster, a_quota, a_request, an_entry
-from tests.facts import mentions
-from tests.harness.api import Object
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, installed
-from tests.ui.reader import Reader
-from tests.waiting import wait_until
+from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_meter, a_metered_cluster, a_quota, a_request, an_entry
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, installed
+from tests.helpers.ui.reader import Reader
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

@@ -12,10 +12,10 @@ from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
-from tests.facts import mentions
-from tests.ui.installation import ADMIN, Installation
-from tests.waiting import wait_until
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
+from tests.helpers.ui.installation import ADMIN, Installation
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

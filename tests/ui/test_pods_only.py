@@ -6,11 +6,11 @@ from collections.abc import Iterator
 import pytest
 
 from quotaapi.console.web.application import FORM_VIEWS, LIVE_VIEWS
-from tests.builders import a_claim, a_meter, a_quota, a_request
-from tests.harness.api import Object
-from tests.ui.installation import ADMIN, Installation, fetch, installed
-from tests.ui.reader import Reader, crawl
-from tests.waiting import wait_until
+from tests.helpers.clients.api import Object
+from tests.helpers.objects.builders import a_claim, a_meter, a_quota, a_request
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.reader import Reader, crawl
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

@@ -12,13 +12,13 @@ from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
 from apis.garden.v1beta1.wire.quota import RawQuota
 from quotaapi.console.web.models.attention import Rank, unenforced_items
 from quotaapi.console.web.models.object_columns import enforcement
-from tests.builders import a_claim, a_meter, a_metered_cluster, a_quota, a_request, an_entry
-from tests.facts import mentions, numbers_in
-from tests.harness.api import Object
-from tests.ui.installation import ADMIN, OPERATOR, Installation
-from tests.ui.notices import EFFECT, EMPTY, ERROR, WARNING
-from tests.ui.reader import Reader
-from tests.waiting import wait_until
+from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions, numbers_in
+from tests.helpers.objects.builders import a_claim, a_meter, a_metered_cluster, a_quota, a_request, an_entry
+from tests.helpers.ui.installation import ADMIN, OPERATOR, Installation
+from tests.helpers.ui.notices import EFFECT, EMPTY, ERROR, WARNING
+from tests.helpers.ui.reader import Reader
+from tests.helpers.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
 

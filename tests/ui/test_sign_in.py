@@ -11,8 +11,8 @@ import pytest
 import requests
 
 from quotaapi.console.web.sign_in import MAX_TOKEN_LENGTH
-from tests.harness.ports import reserved_port
-from tests.ui.installation import Installation, fetch, running_ui
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.ui.installation import Installation, fetch, running_ui
 
 ORIGIN = {"Host": "quota.example.com", "Origin": "https://quota.example.com"}
 

@@ -8,11 +8,11 @@ import pytest
 
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.story_requests import StoryRequest
-from tests.facts import mentions
-from tests.harness.server import GROUP_PATH
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, installed
-from tests.ui.reader import Reader
+from tests.helpers.facts import mentions
+from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, installed
+from tests.helpers.ui.reader import Reader
 
 pytestmark = pytest.mark.integration
 

@@ -15,12 +15,12 @@ import pytest
 
 from quotaapi.console.web.application import LIVE_VIEWS
 from quotaapi.console.web.models.paging import LONG_PAGE
-from tests.builders import a_claim, a_meter, a_quota, an_object
-from tests.harness.api import Object
-from tests.harness.set_clock import SetClock
-from tests.ui.installation import ADMIN, Installation, installed
-from tests.ui.reader import Reader, text_of
-from tests.ui.totals import comparisons, number_in, remainders, wrong_totals
+from tests.helpers.clients.api import Object
+from tests.helpers.objects.builders import a_claim, a_meter, a_quota, an_object
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, installed
+from tests.helpers.ui.reader import Reader, text_of
+from tests.helpers.ui.totals import comparisons, number_in, remainders, wrong_totals
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

@@ -19,13 +19,13 @@ from apis.meta.types.times import format_rfc3339
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from quotaapi.console.web.application import FORM_VIEWS, LIVE_VIEWS
 from quotaapi.console.web.live import MAX_STREAMS_PER_VISITOR
-from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
-from tests.facts import mentions
-from tests.frontproxy.scene import kubeconfig
-from tests.ui.browser import Browser
-from tests.ui.installation import ADMIN, Installation, fetch, running_ui
-from tests.ui.reader import Reader, crawl
-from tests.waiting import until, wait_until
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
+from tests.helpers.server.aggregated import kubeconfig
+from tests.helpers.ui.browser import Browser
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, running_ui
+from tests.helpers.ui.reader import Reader, crawl
+from tests.helpers.waiting import until, wait_until
 
 pytestmark = pytest.mark.integration
 

@@ -10,14 +10,14 @@ import pytest
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
-from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
-from tests.facts import mentions
-from tests.harness.api import path_of
-from tests.ui.hostile import HOSTILE
-from tests.ui.installation import ADMIN, Installation, fetch
-from tests.ui.notices import ERROR, SUCCESS, WARNING
-from tests.ui.reader import Reader, text_of
-from tests.waiting import until
+from tests.helpers.clients.api import path_of
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
+from tests.helpers.ui.hostile import HOSTILE
+from tests.helpers.ui.installation import ADMIN, Installation, fetch
+from tests.helpers.ui.notices import ERROR, SUCCESS, WARNING
+from tests.helpers.ui.reader import Reader, text_of
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

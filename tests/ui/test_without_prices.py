@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.builders import a_claim, a_meter, a_metered_cluster, a_quota, an_entry
-from tests.facts import mentions
-from tests.ui.installation import ADMIN, Installation
-from tests.ui.reader import Reader
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_meter, a_metered_cluster, a_quota, an_entry
+from tests.helpers.ui.installation import ADMIN, Installation
+from tests.helpers.ui.reader import Reader
 
 pytestmark = pytest.mark.integration
 

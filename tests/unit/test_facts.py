@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.facts import mentions, numbers_in
+from tests.helpers.facts import mentions, numbers_in
 
 MESSAGE = "lab/t1 has requests.cpu=15 of 1,200.50 (8Gi) until 2090-03-31 12:30: use --as-group, or 7."
 

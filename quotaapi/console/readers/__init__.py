@@ -1,7 +1,7 @@
 """Fetches the model from the API.
 
-    quotas     quota_reader, division
-    objects    object_reader, evictions
-    reports    usage_reports, bills, refusals, report_scopes
-    planning   capacity, unused_quota
+quotas     quota_reader, division
+objects    object_reader, evictions
+reports    usage_reports, bills, refusals, report_scopes
+planning   capacity, unused_quota
 """

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from typing import Final, Literal
 
 from apis.meta.values import Object
-from tests.builders import a_profile, a_shoot, a_worker
-from tests.harness.webhooks import Script, WebhookServer, allow, configuration, mutate, rule
+from tests.helpers.fakes.webhooks import Script, WebhookServer, allow, configuration, mutate, rule
+from tests.helpers.objects.builders import a_profile, a_shoot, a_worker
 
 USER: Final = "alice"
 REGISTRATION: Final = "admissionregistration.k8s.io/v1"

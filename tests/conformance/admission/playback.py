@@ -25,8 +25,8 @@ from tests.conformance.admission.exchange import (
 from tests.conformance.admission.policy_exchanges import POLICY_EXCHANGES
 from tests.conformance.admission.response_exchanges import RESPONSE_EXCHANGES
 from tests.conformance.admission.webhook_exchanges import WEBHOOK_EXCHANGES
-from tests.harness.server import GROUP_PATH
-from tests.harness.webhooks import WAIT_SECONDS, RawResponse, Script, WebhookServer, allow, silent
+from tests.helpers.fakes.webhooks import WAIT_SECONDS, RawResponse, Script, WebhookServer, allow, silent
+from tests.helpers.server.process import GROUP_PATH
 
 EXCHANGES: Final = (*WEBHOOK_EXCHANGES, *RESPONSE_EXCHANGES, *POLICY_EXCHANGES)
 

@@ -17,7 +17,7 @@ from tests.conformance.admission.exchange import (
     policy,
 )
 from tests.conformance.admission.exchange import AdmissionExchange as Case
-from tests.harness.webhooks import rule
+from tests.helpers.fakes.webhooks import rule
 
 PARAMS: Final[list[Object]] = [
     {

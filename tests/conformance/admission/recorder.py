@@ -26,9 +26,9 @@ from tests.conformance.admission.playback import (
     with_audit_annotations,
 )
 from tests.conformance.admission.policy_exchanges import PARAMS
-from tests.e2e.cluster import RealCluster
-from tests.harness.etcd import running_etcd
-from tests.harness.webhooks import WAIT_SECONDS, WebhookServer
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.fakes.webhooks import WAIT_SECONDS, WebhookServer
+from tests.helpers.kubernetes.cluster import RealCluster
 
 
 class _RecordedCluster(RealCluster):

@@ -22,7 +22,7 @@ from tests.conformance.admission.exchange import (
     validating,
 )
 from tests.conformance.admission.exchange import AdmissionExchange as Case
-from tests.harness.webhooks import RawResponse, Script, allow, deny, mutate, rule, silent
+from tests.helpers.fakes.webhooks import RawResponse, Script, allow, deny, mutate, rule, silent
 
 
 def _raw(body: bytes, status: int = 200, content_type: str = "application/json") -> Script:

@@ -5,7 +5,6 @@ from typing import Final
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota
 from tests.conformance.admission.differences import DEVIATIONS, WORDING
 from tests.conformance.admission.exchange import create
 from tests.conformance.admission.outcomes import comparable, differing, read_recording
@@ -17,9 +16,10 @@ from tests.conformance.admission.playback import (
     with_audit_annotations,
 )
 from tests.conformance.admission.policy_exchanges import PARAMS
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.server import ServerProcess
-from tests.harness.webhooks import WebhookServer
+from tests.helpers.fakes.webhooks import WebhookServer
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
 
 RECORDED: Final = read_recording()
 SAME: Final = [name for name in RECORDED if name not in WORDING and name not in DEVIATIONS]

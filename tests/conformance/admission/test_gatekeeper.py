@@ -18,11 +18,11 @@ import pytest
 import requests
 
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import path_of
-from tests.harness.server import ServerProcess
-from tests.harness.webhooks import Script, WebhookServer, allow, configuration, deny, rule
+from tests.helpers.clients.api import path_of
+from tests.helpers.fakes.webhooks import Script, WebhookServer, allow, configuration, deny, rule
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
 
 DENIED: Final = 'admission webhook "validation.gatekeeper.sh" denied the request: '
 NO_OWNER: Final = "[all-must-have-owner] All namespaces must have an `owner` label that points to your company username"

@@ -27,7 +27,7 @@ from tests.conformance.admission.exchange import (
     validating,
 )
 from tests.conformance.admission.exchange import AdmissionExchange as Case
-from tests.harness.webhooks import deny, mutate, rule
+from tests.helpers.fakes.webhooks import deny, mutate, rule
 
 
 def _both(**fields: object) -> tuple[ScriptedWebhook, ScriptedWebhook]:

@@ -18,7 +18,7 @@ from tests.conformance.api.steps import (
     get,
 )
 from tests.conformance.api.transcript import normalized
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 USER_AGENT = "probe/1.0"
 

@@ -8,7 +8,7 @@ from tests.conformance.api.deviations import DEVIATIONS
 from tests.conformance.api.playback import play
 from tests.conformance.api.scenarios import SCENARIOS
 from tests.conformance.api.transcript import differences, recorded
-from tests.harness.server import ServerProcess
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 

@@ -19,8 +19,8 @@ from tests.conformance.audit.exchanges import (
     namespaces,
     send_all,
 )
-from tests.e2e.cluster import RealCluster
-from tests.harness.etcd import running_etcd
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.kubernetes.cluster import RealCluster
 
 RECORDED = Path(__file__).with_name("kube-apiserver.jsonl")
 

@@ -8,7 +8,7 @@ import pytest
 
 from apis.meta.encoding.codec import decode_json, encode_yaml
 from tests.conformance.audit.exchanges import LEVELS, POLICY, TOKENS, send_all
-from tests.harness.server import ServerProcess
+from tests.helpers.server.process import ServerProcess
 
 Object = dict[str, Any]
 

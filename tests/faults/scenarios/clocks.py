@@ -11,10 +11,10 @@ from pathlib import Path
 
 import aiohttp
 
-from tests.builders import a_shoot
 from tests.faults.footprint import metrics
 from tests.faults.rig import Bounds, one_etcd, rig
-from tests.harness.api import Api
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import a_shoot
 
 LIBRARY = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
 

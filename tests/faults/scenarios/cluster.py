@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
-from tests.faults.etcd_cluster import Cluster, Member, three_members
 from tests.faults.rig import Bounds, Rig, rig
+from tests.helpers.etcd.three_members import Cluster, Member, three_members
 
 Fault = Callable[[Cluster, Member], None]
 

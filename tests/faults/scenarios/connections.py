@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 from tests.faults.footprint import Footprint, footprint
 from tests.faults.rig import Bounds, Rig, one_etcd, rig
-from tests.harness.server import ServerProcess
+from tests.helpers.server.process import ServerProcess
 
 FIRST_KIB = 150
 """Maximum memory per connection in a new server, where most pages of the TLS buffers are still untouched."""

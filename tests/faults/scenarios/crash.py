@@ -4,9 +4,9 @@ import asyncio
 import random
 from collections.abc import Sequence
 
-from tests.etcd_process import EtcdProcess
 from tests.faults.rig import Bounds, Rig, one_etcd, rig
-from tests.harness.server import ServerProcess
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.server.process import ServerProcess
 
 
 async def kill_a_server(bounds: Bounds) -> None:

@@ -9,12 +9,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 
-from tests.builders import a_quota
-from tests.faults.filling import fill
 from tests.faults.footprint import footprint
 from tests.faults.rig import Bounds, Rig, one_etcd, rig
 from tests.faults.scenarios.connections import freed
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.etcd.filling import fill
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 PADDING = 1_300
 """Makes a quota as large as an ordinary shoot (1.8 KB)."""

@@ -4,7 +4,7 @@ import asyncio
 import random
 
 from tests.faults.rig import Bounds, one_etcd, rig
-from tests.harness.fault_proxy import NO_FAULTS, ConnectionFaults, fault_proxy
+from tests.helpers.network.fault_proxy import NO_FAULTS, ConnectionFaults, fault_proxy
 
 LONGEST_STOP_SECONDS = 30.0
 

@@ -4,12 +4,12 @@ import asyncio
 from collections.abc import Sequence
 
 from apis.meta.types.quantity import nanos_of
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.faults.footprint import metrics
 from tests.faults.load import PAUSE_SECONDS, attempt
 from tests.faults.rig import LARGE_DATABASE, Bounds, Rig, one_etcd, rig
 from tests.faults.scenarios.storage import keys
-from tests.harness.api import Answer, Api, Object
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 
 
 async def two_replicas(bounds: Bounds) -> None:

@@ -5,14 +5,14 @@ import itertools
 import random
 from collections.abc import Iterator
 
-from tests.builders import a_binding, a_quota
 from tests.faults.fast_writer import FastWriter
 from tests.faults.footprint import Footprint, footprint, metrics
 from tests.faults.informer import Informer, watch_briefly
 from tests.faults.load import TOTAL
 from tests.faults.rig import LARGE_DATABASE, Bounds, Rig, one_etcd, rig
-from tests.harness.api import Api
-from tests.harness.metrics import open_watches
+from tests.helpers.clients.api import Api
+from tests.helpers.monitoring.metrics import open_watches
+from tests.helpers.objects.builders import a_binding, a_quota
 
 ROUNDS = 5
 """Rounds per part of the load."""

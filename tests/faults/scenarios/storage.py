@@ -13,11 +13,11 @@ import aiohttp
 
 from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS
 from apis.meta.storage.keys import INTERNAL, UNCACHED
-from tests.etcd_process import EtcdProcess
-from tests.faults.filling import call
 from tests.faults.load import Load
 from tests.faults.rig import Bounds, one_etcd, rig
-from tests.waiting import until
+from tests.helpers.etcd.filling import call
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.waiting import until
 
 SMALL_BACKEND_BYTES = 2 << 20
 

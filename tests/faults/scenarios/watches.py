@@ -6,13 +6,13 @@ from contextlib import aclosing
 
 from apis.garden.storage_keys import parse_object_key, resource_prefix
 from storage.interface import RawEvent
-from tests.builders import a_shoot
 from tests.faults.informer import Change, Informer, caught_up
 from tests.faults.rig import LARGE_DATABASE, Bounds, one_etcd, rig
 from tests.faults.scenarios.storage import compact
-from tests.harness.api import Api
-from tests.harness.backend import open_backend
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.backend import open_backend
+from tests.helpers.objects.builders import a_shoot
+from tests.helpers.waiting import until
 
 
 async def informers_miss_nothing(bounds: Bounds) -> None:

@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.admission_configurations import a_policy, a_policy_binding, a_rule
-from tests.builders import a_profile, a_quota
-from tests.harness.admission_folder import AdmissionFolder, wait_for_metric
-from tests.harness.api import path_of
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import path_of
+from tests.helpers.objects.admission_configurations import a_policy, a_policy_binding, a_rule
+from tests.helpers.objects.builders import a_profile, a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder, wait_for_metric
+from tests.helpers.server.process import ServerProcess
 
 PROFILES = 'apiserver_resource_objects{group="garden.sapcloud.io",resource="cloudprofiles"}'
 VALID = "quotaapi_admission_manifests_last_reload_successful"

@@ -6,10 +6,10 @@ import pytest
 import requests
 import yaml
 
-from tests.admission_configurations import a_policy, a_policy_binding, a_rule
-from tests.builders import a_quota
-from tests.harness.admission_folder import AdmissionFolder, wait_for_metric
-from tests.harness.server import ROOT, ServerProcess
+from tests.helpers.objects.admission_configurations import a_policy, a_policy_binding, a_rule
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder, wait_for_metric
+from tests.helpers.server.process import ROOT, ServerProcess
 
 EXAMPLES = ROOT / "hack" / "examples"
 API = "/apis/garden.sapcloud.io/v1beta1"

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import a_quota
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.server import ServerProcess
-from tests.harness.webhooks import Script, WebhookServer, configuration, rule, silent
-from tests.waiting import until
+from tests.helpers.fakes.webhooks import Script, WebhookServer, configuration, rule, silent
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

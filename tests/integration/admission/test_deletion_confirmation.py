@@ -11,9 +11,9 @@ import pytest_asyncio
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, CREATION_TIME
 from apis.meta.encoding.codec import decode_json
 from apis.meta.types.times import format_rfc3339
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api, Object
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 SHOOTS = "namespaces/garden-dev/shoots"
 REFUSAL = 'must have a "confirmation.garden.sapcloud.io/deletion" annotation to delete (value "true")'

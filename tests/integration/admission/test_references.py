@@ -5,10 +5,10 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.facts import mentions
-from tests.harness.api import Answer, Api, Object
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 CLIENTS = 50
 ROUNDS = 6

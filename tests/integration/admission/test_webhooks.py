@@ -11,12 +11,9 @@ import pytest
 from admission.plugins.created_by import CREATED_BY
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker, an_object
-from tests.harness.admission_folder import AdmissionFolder, wait_for_metric
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.harness.webhooks import (
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.fakes.webhooks import (
     WAIT_SECONDS,
     WebhookServer,
     allow,
@@ -25,6 +22,9 @@ from tests.harness.webhooks import (
     mutate,
     rule,
 )
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker, an_object
+from tests.helpers.server.admission_folder import AdmissionFolder, wait_for_metric
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 

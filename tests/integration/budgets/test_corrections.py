@@ -8,11 +8,11 @@ import pytest
 import pytest_asyncio
 
 from apis.meta.values import Object
-from tests.builders import a_claim, a_correction, an_object
-from tests.harness.api import Answer, Api
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.harness.set_clock import SetClock
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.builders import a_claim, a_correction, an_object
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.server.set_clock import SetClock
 
 NAMESPACE = "vision"
 

@@ -6,20 +6,20 @@ from pathlib import Path
 import pytest
 
 from apis.garden.storage_keys import RETIRED_SPENDING
-from tests.builders import a_claim, a_quota
-from tests.harness.api import Api, Object
-from tests.harness.backend import open_backend
-from tests.harness.etcd import assert_exact
-from tests.harness.set_clock import SetClock
-from tests.harness.spending_oracle import amounts_of
-from tests.harness.timed_installation import (
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.meter.spending_oracle import amounts_of
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import (
     QUOTA_NAMESPACE,
     TimedInstallation,
     budget_spent,
     read_bill,
     timed_installation,
 )
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 START = datetime(2031, 3, 10, tzinfo=UTC)
 FIRST_DAY = {"from": "2031-03-10", "to": "2031-03-10", "metrics": "cpu"}
@@ -27,7 +27,7 @@ TEAM = {"team": "ci"}
 WITHOUT_DELAY = """
 import sys
 from quotaapi.controllers import history_pruning
-from tests.harness.set_clock import serve
+from tests.helpers.server.set_clock import serve
 history_pruning._SETTLE_SECONDS = 0
 sys.exit(serve(*sys.argv[1:]))
 """

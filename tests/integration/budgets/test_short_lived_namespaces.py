@@ -15,22 +15,22 @@ import pytest
 
 from apis.meta.storage.keys import UNCACHED
 from storage.paging import read_pages
-from tests.builders import a_claim, a_quota
-from tests.harness.api import Answer, Object
-from tests.harness.backend import open_backend
-from tests.harness.etcd import assert_exact
-from tests.harness.heap_probe import HeapProbe
-from tests.harness.server import ServerProcess
-from tests.harness.set_clock import SetClock
-from tests.harness.spending_oracle import amounts_of
-from tests.harness.timed_installation import (
+from tests.helpers.clients.api import Answer, Object
+from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.meter.spending_oracle import amounts_of
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.server.heap_probe import HeapProbe
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import (
     QUOTA_NAMESPACE,
     TimedInstallation,
     budget_spent,
     read_bill,
     timed_installation,
 )
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 START = datetime(2031, 3, 10, 0, tzinfo=UTC)
 PREFIX = "short-lived-"

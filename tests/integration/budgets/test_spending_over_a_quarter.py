@@ -17,13 +17,11 @@ from pathlib import Path
 import pytest
 
 from apis.garden.storage_keys import NAMESPACE_LEDGERS, namespace_of_ledger, resource_prefix
-from tests.builders import an_object
-from tests.harness.api import Api, Object
-from tests.harness.backend import open_backend
-from tests.harness.etcd import assert_exact
-from tests.harness.random_company import CLUSTERS, NAMESPACES, RandomCompany
-from tests.harness.set_clock import SetClock
-from tests.harness.spending_oracle import (
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.meter.random_company import CLUSTERS, NAMESPACES, RandomCompany
+from tests.helpers.meter.spending_oracle import (
     METRICS,
     Account,
     Amounts,
@@ -36,13 +34,15 @@ from tests.harness.spending_oracle import (
     round_down,
     total,
 )
-from tests.harness.timed_installation import (
+from tests.helpers.objects.builders import an_object
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import (
     TimedInstallation,
     budget_spent,
     read_bill,
     timed_installation,
 )
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 START = datetime(2031, 12, 20, 9, tzinfo=UTC)
 """The quarter has a new year and a 29th of February."""

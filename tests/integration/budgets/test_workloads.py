@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 from quotaapi.__main__ import main
-from tests.builders import a_job_claim
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact, running_etcd
-from tests.harness.set_clock import SetClock
-from tests.harness.timed_installation import read_bill, timed_installation
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact, running_etcd
+from tests.helpers.objects.builders import a_job_claim
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import read_bill, timed_installation
+from tests.helpers.waiting import until
 
 START = datetime(2026, 3, 9, 20, tzinfo=UTC)
 

@@ -13,11 +13,10 @@ from apis.meta.storage.transaction import Delete, Put, Transaction, TransactionC
 from storage.interface import Expired, ListOptions
 from storage.stack import Stack
 from storage.versioner import list_version, version
-from tests.contract.stacks import EtcdStack, etcd_stack
-from tests.etcd_fixtures import on_durable_etcds
-from tests.etcd_process import EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.storage_kit import (
+from tests.helpers.etcd.fixtures import on_durable_etcds
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
+from tests.helpers.etcd.storage_kit import (
     SHOOTS,
     a_body,
     a_put,
@@ -28,6 +27,7 @@ from tests.storage_kit import (
     take,
     versions,
 )
+from tests.helpers.network.fault_proxy import fault_proxy
 
 pytestmark = pytest.mark.integration
 

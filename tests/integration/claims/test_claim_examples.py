@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_claim
-from tests.documented import example
-from tests.harness.api import have
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import have
+from tests.helpers.documented import example
+from tests.helpers.objects.builders import a_claim
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.skipif(shutil.which("curl") is None, reason="there is no curl")
 

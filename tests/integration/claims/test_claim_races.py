@@ -6,9 +6,9 @@ from collections.abc import AsyncIterator, Iterator, Sequence
 
 import pytest
 
-from tests.builders import a_binding, a_claim, a_quota
-from tests.harness.api import Api, Object
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.usefixtures("verified")
 

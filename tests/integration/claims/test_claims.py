@@ -2,12 +2,12 @@
 
 import pytest
 
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
-from tests.facts import mentions
-from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import fingerprint
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.etcd.inspection import fingerprint
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 LICENSES = "example.com/licenses"
 CLAIM = "namespaces/garden-dev/quotaclaims/claim"

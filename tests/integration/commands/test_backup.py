@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from apis.meta.types.quantity import nanos_of
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.facts import mentions
-from tests.harness.api import Api
-from tests.harness.server import ROOT, ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ROOT, ServerProcess
 
 
 def quotaapi(*arguments: str) -> subprocess.CompletedProcess[str]:

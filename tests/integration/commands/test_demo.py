@@ -16,7 +16,7 @@ from apis.meta.values import Object
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.server import serve_demo
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 

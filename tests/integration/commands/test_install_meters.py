@@ -7,10 +7,10 @@ import pytest
 import yaml
 
 from quotaapi.__main__ import main
-from tests.documented import example
-from tests.facts import mentions
-from tests.harness.chart import Object, rendered
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.server.chart import Object, rendered
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 

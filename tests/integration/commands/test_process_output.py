@@ -10,10 +10,10 @@ import requests
 
 from apis.meta.encoding.codec import decode_json
 from quotaapi.__main__ import main
-from tests.builders import a_profile
-from tests.facts import mentions
-from tests.harness.server import ROOT, ServerProcess
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_profile
+from tests.helpers.server.process import ROOT, ServerProcess
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

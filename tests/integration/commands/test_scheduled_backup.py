@@ -10,15 +10,15 @@ from typing import Any
 import pytest
 
 from quotaapi.__main__ import main
-from tests.builders import a_profile
-from tests.documented import example
-from tests.etcd_process import BINARIES, EtcdProcess
-from tests.harness.chart import rendered
-from tests.harness.ports import reserved_port
-from tests.harness.server import ServerProcess
-from tests.integration.etcd.certificates import make_certificates
+from tests.helpers.documented import example
+from tests.helpers.etcd.certificates import make_certificates
+from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_profile
+from tests.helpers.server.chart import rendered
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import wait_until
 from tests.integration.etcd.test_client import TlsEtcd
-from tests.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.server import ROOT
+from tests.helpers.server.process import ROOT
 
 PYTHON = """#!/bin/sh
 case "$*" in

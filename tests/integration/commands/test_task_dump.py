@@ -4,8 +4,8 @@ import os
 import signal
 from pathlib import Path
 
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 
 async def test_tasks_and_threads_are_in_the_log(tmp_path: Path) -> None:

@@ -13,19 +13,19 @@ import requests
 
 from apis.garden.storage_keys import SELECTORS, corrected_key
 from apis.meta.encoding.codec import encode
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.facts import mentions
-from tests.harness.api import Api, path_of
-from tests.harness.backend import open_backend
-from tests.harness.etcd import (
+from tests.helpers.clients.api import Api, path_of
+from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.inspection import (
     assert_exact,
     counters,
     run_verify,
     running_etcd,
     verify_in_new_process,
 )
-from tests.harness.ports import reserved_port
-from tests.harness.server import ServerProcess
+from tests.helpers.facts import mentions
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 QUOTA_KEY = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 

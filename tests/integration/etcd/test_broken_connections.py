@@ -10,7 +10,7 @@ import pytest
 from apis.meta.storage.transaction import Unavailable
 from storage.etcd.client import Client
 from storage.etcd.errors import Unanswered, Unreachable
-from tests.harness.ports import reserved_port
+from tests.helpers.network.ports import reserved_port
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
 PROXY_ERROR = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 14\r\n\r\nupstream reset"

@@ -19,10 +19,10 @@ from apis.meta.types.quantity import nanos_of
 from hack.generate_chart import CHART
 from quotaapi.cli import backup
 from quotaapi.cli.register.etcd_secret import etcd_files
-from tests.etcd_process import BINARIES
-from tests.harness.chart import rendered
-from tests.harness.ports import reserved_port
-from tests.waiting import until
+from tests.helpers.etcd.process import BINARIES
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.server.chart import rendered
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 

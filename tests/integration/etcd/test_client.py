@@ -12,14 +12,14 @@ from storage.etcd import wire
 from storage.etcd.client import Client, tls_context
 from storage.etcd.errors import Unanswered
 from storage.interface import Expired
-from tests.builders import a_profile
-from tests.contract.stacks import etcd_stack
-from tests.etcd_process import BINARIES, EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.harness.ports import reserved_port
-from tests.harness.server import ServerProcess
-from tests.integration.etcd.certificates import make_certificates
-from tests.integration.etcd.helpers import create
+from tests.helpers.etcd.certificates import make_certificates
+from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import create
+from tests.helpers.network.fault_proxy import fault_proxy
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_profile
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 

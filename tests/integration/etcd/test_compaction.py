@@ -7,9 +7,9 @@ import pytest
 
 from storage.etcd.compaction import COMPACTION_KEY, Compaction
 from storage.interface import Expired
-from tests.contract.stacks import EtcdStack, etcd_stack
-from tests.etcd_process import EtcdProcess
-from tests.integration.etcd.helpers import create, update
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
+from tests.helpers.etcd.transactions import create, update
 
 pytestmark = pytest.mark.integration
 

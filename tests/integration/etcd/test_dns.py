@@ -12,7 +12,7 @@ from apis.meta.storage.transaction import Unavailable
 from storage.etcd import wire
 from storage.etcd.client import Client
 from storage.etcd.resolver import LastKnownResolver
-from tests.etcd_process import EtcdProcess
+from tests.helpers.etcd.process import EtcdProcess
 
 pytestmark = pytest.mark.integration
 

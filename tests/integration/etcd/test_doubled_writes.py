@@ -6,10 +6,10 @@ import pytest
 
 from apis.meta.storage.transaction import Committed, Delete, Put, Transaction, TransactionConflict
 from storage.etcd.leases import EtcdLeases
-from tests.contract.stacks import etcd_stack
-from tests.etcd_process import EtcdProcess
-from tests.harness.fault_proxy import Copy, fault_proxy
-from tests.integration.etcd.helpers import body, create, update, writes
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import body, create, update, writes
+from tests.helpers.network.fault_proxy import Copy, fault_proxy
 
 pytestmark = pytest.mark.integration
 

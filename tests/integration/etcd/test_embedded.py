@@ -16,9 +16,9 @@ from storage.etcd.client import Client
 from storage.etcd.embedded import MAX_TXN_OPERATIONS, EmbeddedEtcd, running_endpoint
 from storage.etcd.releases import EmbeddedEtcdError
 from storage.etcd.txn_merging import TxnLimits
-from tests.contract.stacks import etcd_stack
-from tests.facts import mentions
-from tests.integration.etcd.helpers import ENVIRONMENT, ENVIRONMENTS, create, embedded
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import ENVIRONMENT, ENVIRONMENTS, create, embedded
+from tests.helpers.facts import mentions
 
 pytestmark = pytest.mark.integration
 

@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from tests.integration.etcd.helpers import ENVIRONMENT, ENVIRONMENTS, embedded
+from tests.helpers.etcd.transactions import ENVIRONMENT, ENVIRONMENTS, embedded
 
 pytestmark = pytest.mark.integration
 

@@ -16,9 +16,9 @@ from apis.meta.storage.transaction import (
     Unavailable,
 )
 from storage.etcd.txn_merging import TxnLimits
-from tests.contract.stacks import EtcdStack, etcd_stack
-from tests.etcd_process import EtcdProcess
-from tests.integration.etcd.helpers import body, create, history, update
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
+from tests.helpers.etcd.transactions import body, create, history, update
 
 pytestmark = pytest.mark.integration
 

@@ -6,10 +6,10 @@ import pytest
 
 from apis.meta.storage.transaction import Committed, Put, Transaction, TransactionConflict
 from storage.etcd.group_commit import LARGE_VALUE_BYTES
-from tests.contract.stacks import etcd_stack
-from tests.etcd_process import EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.integration.etcd.helpers import TXN, body, create, writes
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import TXN, body, create, writes
+from tests.helpers.network.fault_proxy import fault_proxy
 
 pytestmark = pytest.mark.integration
 

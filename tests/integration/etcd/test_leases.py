@@ -10,7 +10,7 @@ from storage.etcd.client import Client
 from storage.etcd.group_commit import GroupCommit
 from storage.etcd.leases import EtcdLeases
 from storage.etcd.store import EtcdStore
-from tests.etcd_process import EtcdProcess
+from tests.helpers.etcd.process import EtcdProcess
 
 KEY = ".internal/leader"
 

@@ -5,11 +5,11 @@ import asyncio
 import pytest
 
 from apis.meta.storage.transaction import Delete, Transaction, TransactionConflict
-from tests.contract.stacks import etcd_stack
-from tests.etcd_process import EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.integration.etcd.helpers import TXN, create, history, stored, update, writes
-from tests.waiting import until
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import TXN, create, history, stored, update, writes
+from tests.helpers.network.fault_proxy import fault_proxy
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from apis.meta.storage.transaction import Committed, Delete, Put, Transaction, TransactionConflict
-from tests.contract.stacks import etcd_stack
-from tests.etcd_process import EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.integration.etcd.helpers import TXN, body, create, stored, update
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import TXN, body, create, stored, update
+from tests.helpers.network.fault_proxy import fault_proxy
 
 pytestmark = pytest.mark.integration
 

@@ -8,10 +8,10 @@ import pytest
 
 from apis.meta.storage.transaction import Committed, OutcomeUnknown, Unavailable
 from storage.interface import Expired
-from tests.contract.stacks import EtcdStack, etcd_stack
-from tests.etcd_process import EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.integration.etcd.helpers import create, update
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
+from tests.helpers.etcd.transactions import create, update
+from tests.helpers.network.fault_proxy import fault_proxy
 
 pytestmark = pytest.mark.integration
 

@@ -11,12 +11,12 @@ from apis.meta.storage.transaction import (
     Transaction,
     Unavailable,
 )
-from tests.contract.stacks import etcd_stack
-from tests.etcd_fixtures import on_durable_etcds
-from tests.etcd_process import BINARIES, EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.integration.etcd.helpers import create, next_lost_answer, stored, writes
-from tests.waiting import until
+from tests.helpers.etcd.fixtures import on_durable_etcds
+from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import create, next_lost_answer, stored, writes
+from tests.helpers.network.fault_proxy import fault_proxy
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -4,8 +4,8 @@ import pytest
 
 from storage.etcd.client import Client
 from storage.etcd.releases import check_external_release, find_binary, loses_writes
-from tests.etcd_process import EtcdProcess
-from tests.facts import mentions
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.facts import mentions
 
 pytestmark = pytest.mark.integration
 

@@ -13,12 +13,12 @@ from storage.etcd.compaction import KEPT_SECONDS, EarlyCompaction, postpone_comp
 from storage.etcd.space_recovery import SILENCE_SECONDS, SpaceRecovery
 from storage.etcd.store import EtcdStore
 from storage.interface import Expired
-from tests.contract.stacks import etcd_stack
-from tests.etcd_fixtures import EACH_BINARY
-from tests.etcd_process import BINARIES, EtcdProcess
-from tests.fakes.clock import Clock
-from tests.harness.ports import reserved_port
-from tests.waiting import until
+from tests.helpers.etcd.fixtures import EACH_BINARY
+from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

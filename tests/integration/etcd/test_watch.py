@@ -12,11 +12,11 @@ from apis.meta.storage.transaction import Delete, Put, Transaction, Unavailable
 from storage.etcd import wire
 from storage.etcd.store import PROGRESS_KEY, EtcdStore
 from storage.interface import Expired, RawEvent, UnreadableRecord
-from tests.contract.stacks import etcd_stack
-from tests.etcd_fixtures import on_durable_etcds
-from tests.etcd_process import EtcdProcess
-from tests.harness.fault_proxy import fault_proxy
-from tests.integration.etcd.helpers import body, create, update
+from tests.helpers.etcd.fixtures import on_durable_etcds
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import body, create, update
+from tests.helpers.network.fault_proxy import fault_proxy
 
 pytestmark = pytest.mark.integration
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from tests.fakes.http_server import HttpServer, http_server
+from tests.helpers.in_process.http_server import HttpServer, http_server
 
 
 @pytest.fixture(scope="session")

@@ -7,10 +7,10 @@ from apis.meta.user import UserInfo
 from quotaapi.apiserver.auth.interface import AuthorizationAttributes, Decision
 from quotaapi.apiserver.tenants.fair_sharing import Limit
 from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants
-from tests.builders import a_quota
-from tests.facts import mentions
-from tests.fakes.http_server import QUOTAS, http_server
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.http_server import QUOTAS, http_server
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.waiting import until
 
 
 class Permissive:

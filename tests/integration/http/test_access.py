@@ -9,8 +9,8 @@ import pytest
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.auth.interface import AuthorizationAttributes, Decision
 from quotaapi.apiserver.certificates.data_dir import ensure_certificates
-from tests.builders import a_quota
-from tests.fakes.http_server import GROUP_PATH, QUOTAS, USERS, http_server
+from tests.helpers.in_process.http_server import GROUP_PATH, QUOTAS, USERS, http_server
+from tests.helpers.objects.builders import a_quota
 
 NOBODY = {"Authorization": ""}
 

@@ -7,9 +7,9 @@ import pytest
 
 from apis.meta.encoding import codec
 from quotaapi.apiserver.endpoints.request.exchange import MAX_BODY_BYTES
-from tests.builders import a_quota
-from tests.fakes.http_server import QUOTAS
-from tests.integration.http.helpers import create
+from tests.helpers.clients.raw_http import create
+from tests.helpers.in_process.http_server import QUOTAS
+from tests.helpers.objects.builders import a_quota
 
 
 async def test_delete_options_that_are_no_document_are_refused(server) -> None:

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota
-from tests.harness.server import GROUP_PATH, READY_SECONDS, ROOT, ServerProcess
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import GROUP_PATH, READY_SECONDS, ROOT, ServerProcess
 
 pytestmark = pytest.mark.integration
 needs_curl = pytest.mark.skipif(shutil.which("curl") is None, reason="there is no curl")

@@ -3,9 +3,9 @@
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota
-from tests.fakes.http_server import GROUP_PATH, QUOTAS, HttpServer
-from tests.integration.http.helpers import create
+from tests.helpers.clients.raw_http import create
+from tests.helpers.in_process.http_server import GROUP_PATH, QUOTAS, HttpServer
+from tests.helpers.objects.builders import a_quota
 
 TABLE = "application/json;as=Table;g=meta.k8s.io;v=v1"
 PARTIAL_LIST = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"

@@ -9,7 +9,7 @@ import uvloop
 
 from quotaapi.https.connection import WRITE_BUFFER_BYTES
 from quotaapi.https.listener import Listener
-from tests.fakes.http_server import http_server
+from tests.helpers.in_process.http_server import http_server
 from tests.integration.http.test_unread import asking, fill
 
 pytestmark = pytest.mark.integration

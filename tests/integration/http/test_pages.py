@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.fakes.http_server import GROUP_PATH
+from tests.helpers.in_process.http_server import GROUP_PATH
 
 GROUP_VERSION = {"groupVersion": "garden.sapcloud.io/v1beta1", "version": "v1beta1"}
 

@@ -6,8 +6,8 @@ import ssl
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota
-from tests.fakes.http_server import QUOTAS, HttpServer
+from tests.helpers.in_process.http_server import QUOTAS, HttpServer
+from tests.helpers.objects.builders import a_quota
 
 
 def a_head(method: str, *headers: str) -> bytes:

@@ -6,10 +6,10 @@ from unittest.mock import AsyncMock
 import pytest
 
 from apis.meta import errors
-from tests.builders import a_quota
-from tests.facts import mentions
-from tests.fakes.http_server import GROUP_PATH, QUOTAS, http_server
-from tests.integration.http.helpers import create
+from tests.helpers.clients.raw_http import create
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.http_server import GROUP_PATH, QUOTAS, http_server
+from tests.helpers.objects.builders import a_quota
 
 
 async def test_an_object_is_created_read_and_deleted(server) -> None:

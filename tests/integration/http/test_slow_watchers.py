@@ -3,10 +3,10 @@
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota
-from tests.fakes.http_server import QUOTAS, HttpServer
+from tests.helpers.in_process.http_server import QUOTAS, HttpServer
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.waiting import until
 from tests.integration.http.test_unread import asking
-from tests.waiting import until
 
 WATCH = f"{QUOTAS}?watch=1"
 SIZE = 12_000_000

@@ -9,8 +9,8 @@ from apis.meta.encoding import protobuf
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.auth.interface import AuthorizationAttributes, Decision
-from tests.builders import a_quota
-from tests.fakes.http_server import QUOTAS, http_server
+from tests.helpers.in_process.http_server import QUOTAS, http_server
+from tests.helpers.objects.builders import a_quota
 
 ACCESS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 RULES = "/apis/authorization.k8s.io/v1/selfsubjectrulesreviews"

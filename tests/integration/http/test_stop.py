@@ -8,9 +8,9 @@ import pytest
 
 from apis.meta.encoding.codec import decode_json, encode
 from quotaapi.https import listener
-from tests.builders import a_quota
-from tests.fakes.clock import Clock
-from tests.fakes.http_server import QUOTAS, HttpServer
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.in_process.http_server import QUOTAS, HttpServer
+from tests.helpers.objects.builders import a_quota
 
 pytestmark = pytest.mark.integration
 

@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from quotaapi.https.unauthenticated import CONNECTION_BYTES, UnauthenticatedConnections
-from tests.fakes.http_server import HttpServer, http_server
+from tests.helpers.in_process.http_server import HttpServer, http_server
 from tests.integration.http.test_abandoned_writes import Permissive
 
 MAX_CONNECTIONS = 4

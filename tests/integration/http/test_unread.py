@@ -10,9 +10,9 @@ from unittest.mock import AsyncMock
 import pytest
 
 from quotaapi.apiserver.offload import MAX_ARRIVING_BYTES
-from tests.builders import a_quota
-from tests.fakes.http_server import QUOTAS, HttpServer, http_server
-from tests.waiting import until
+from tests.helpers.in_process.http_server import QUOTAS, HttpServer, http_server
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.waiting import until
 
 TIMEOUT_SECONDS = 4.0
 """A response must begin within this time. Otherwise the client gets 504 and keeps its connection."""

@@ -12,9 +12,9 @@ from apis.garden.storage_keys import object_key
 from apis.meta.encoding import codec
 from apis.meta.storage.transaction import Delete
 from storage.cache.subscription import CacheSubscription
-from tests.builders import a_quota
-from tests.fakes.http_server import QUOTAS, HttpServer, http_server, lines_of
-from tests.waiting import until
+from tests.helpers.in_process.http_server import QUOTAS, HttpServer, http_server, lines_of
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.waiting import until
 
 
 async def store(server: HttpServer, name: str, **labels: str) -> None:

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.api import Api
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.server.process import ServerProcess
 
 
 @pytest.fixture

@@ -1,9 +1,9 @@
 """A meter's claims name the workload and the labels of their objects."""
 
 from apis.meta.values import Object
-from tests.builders import a_core, a_pod
-from tests.harness.metered_cluster import MeteredCluster
-from tests.waiting import until
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.waiting import until
 
 
 async def test_groups_follow_owners_and_labels_whatever_tenants_write(

@@ -6,11 +6,11 @@ from collections import Counter
 import aiohttp
 
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
-from tests.builders import a_core, a_pod
-from tests.harness.api import Answer, Object
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.ports import reserved_port
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Object
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.waiting import until
 
 STARTED = {"status": {"phase": "Running", "startTime": "2030-01-01T00:00:00Z"}}
 GATES = [{"name": "example.com/queue"}]

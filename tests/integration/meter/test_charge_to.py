@@ -3,10 +3,10 @@
 import asyncio
 from functools import partial
 
-from tests.builders import a_pod
-from tests.facts import mentions
-from tests.harness.metered_cluster import MeteredCluster
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.builders import a_pod
+from tests.helpers.waiting import until
 
 RUNNING = {"status": {"phase": "Running", "startTime": "2020-01-01T00:00:00Z"}}
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 from tests.integration.meter.test_billing import GATES, create, pod
-from tests.waiting import until
 
 
 @pytest.fixture

@@ -6,12 +6,12 @@ import pytest
 
 from apis.garden.v1beta1.metering.meter_status import is_ready
 from quotaapi import __version__
-from tests.builders import a_core, a_metered_cluster
-from tests.facts import mentions
-from tests.harness.api import Answer, Object
-from tests.harness.meter import run_meter
-from tests.harness.metered_cluster import MeteredCluster
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Object
+from tests.helpers.facts import mentions
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.process import run_meter
+from tests.helpers.objects.builders import a_core, a_metered_cluster
+from tests.helpers.waiting import until
 
 CLUSTER = "meteredclusters/local"
 MERGE = {"Content-Type": "application/merge-patch+json"}

@@ -24,13 +24,13 @@ from quotaapi.meter.controller.claim_sync import ClaimController
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook.handler import Webhook
-from tests.builders import a_core, a_meter, a_metered_claim, a_metered_cluster, a_pod, restored
-from tests.fakes import kube_apiserver
-from tests.harness.api import path_of
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.metrics import Counted
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import path_of
+from tests.helpers.fakes import kube_apiserver
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.monitoring.metrics import Counted
+from tests.helpers.objects.builders import a_core, a_meter, a_metered_claim, a_metered_cluster, a_pod, restored
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 SYNCS = "quotaapi_meter_syncs_total"
 MERGE = {"Content-Type": "application/merge-patch+json"}

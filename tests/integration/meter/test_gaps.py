@@ -12,16 +12,16 @@ import pytest
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from storage.etcd import wire
-from tests.admission_configurations import a_policy, a_policy_binding, a_rule, a_webhook_configuration
-from tests.fakes.kube_apiserver import Failure, Key
-from tests.faults.filling import call
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.etcd import running_etcd
-from tests.harness.meter import MeterProcess
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
-from tests.harness.set_clock import SetClock
-from tests.waiting import until
+from tests.helpers.etcd.filling import call
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.fakes.kube_apiserver import Failure, Key
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.process import MeterProcess
+from tests.helpers.objects.admission_configurations import a_policy, a_policy_binding, a_rule, a_webhook_configuration
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
@@ -92,7 +92,7 @@ def server(tmp_path: Path, clock: SetClock, folder: AdmissionFolder) -> Iterator
 
 @pytest.fixture
 async def scene(metered: MeteredCluster, clock: SetClock, server: ServerProcess, monkeypatch) -> Scene:
-    monkeypatch.setattr("tests.harness.meter.COMMAND", ("-m", "tests.harness.frequent_heartbeats"))
+    monkeypatch.setattr("tests.helpers.meter.process.COMMAND", ("-m", "tests.helpers.meter.frequent_heartbeats"))
     team, bystander = [await metered.namespace({"pods": "5"}) for _ in range(2)]
     for namespace in (team, bystander):
         await metered.create_pod("web", namespace)

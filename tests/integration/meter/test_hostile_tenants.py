@@ -7,12 +7,12 @@ import pytest
 from aiohttp import web
 
 from admission.quota.model.selection import MAX_QUOTAS
-from tests.builders import a_core, a_pod, a_quota
-from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.api import Object
-from tests.harness.metered_cluster import MeteredCluster
+from tests.helpers.clients.api import Object
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.builders import a_core, a_pod, a_quota
+from tests.helpers.waiting import until
 from tests.integration.meter.test_billing import GATES, STARTED, create, pod
-from tests.waiting import until
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 LONG_DELETED = {"deletionTimestamp": "2020-01-01T00:00:00Z", "deletionGracePeriodSeconds": 1}

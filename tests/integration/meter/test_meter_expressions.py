@@ -3,10 +3,10 @@
 import pytest
 import yaml
 
-from tests.builders import a_meter, an_object
-from tests.documented import example
-from tests.harness.api import Api
-from tests.prices import shipped_meters
+from tests.helpers.clients.api import Api
+from tests.helpers.documented import example
+from tests.helpers.objects.builders import a_meter, an_object
+from tests.helpers.objects.prices import shipped_meters
 
 PLANS = {"apiVersion": "example.com/v1", "resource": "plans"}
 PLAN = {"name": "plan", "resources": [PLANS], "objectName": "'a'"}

@@ -8,10 +8,10 @@ import asyncio
 from collections import Counter
 
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
-from tests.facts import mentions
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.ports import reserved_port
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.waiting import until
 
 
 class TestMetering:

@@ -8,7 +8,12 @@ import pytest
 import yaml
 
 from apis.garden.v1beta1.common.fields import enforced_condition
-from tests.builders import (
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.meter.cluster_reports import report_entries
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.builders import (
     a_binding,
     a_claim,
     a_meter,
@@ -18,13 +23,8 @@ from tests.builders import (
     a_quota,
     a_shoot,
 )
-from tests.documented import example
-from tests.facts import mentions
-from tests.harness.api import Api, Object
-from tests.harness.cluster_reports import report_entries
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 ROOT = Path(__file__).parents[3]
 LICENSES = "example.com/licenses"

@@ -1,9 +1,9 @@
 """A Meter's `pausedIf` stops an object's spending, but not its charge."""
 
-from tests.builders import a_core
-from tests.harness.metered_cluster import MeteredCluster
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.builders import a_core
+from tests.helpers.waiting import until
 from tests.integration.meter.test_billing import create, states
-from tests.waiting import until
 
 GPU = "requests.nvidia.com/gpu"
 

@@ -8,11 +8,11 @@ import pytest
 
 from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
 from apis.meta.types.quantity import nanos_of
-from tests.builders import a_core, a_meter, a_pod
-from tests.facts import mentions
-from tests.harness.api import Answer, Api, Object
-from tests.harness.metered_cluster import MeteredCluster
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.facts import mentions
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.builders import a_core, a_meter, a_pod
+from tests.helpers.waiting import until
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 STARTED = {"status": {"phase": "Running", "startTime": "2030-01-01T00:00:00Z"}}

@@ -9,12 +9,12 @@ from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.meta.clock import utc_now
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
-from tests.admission_configurations import a_policy, a_policy_binding, a_rule
-from tests.builders import a_meter, a_quota
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.admission_configurations import a_policy, a_policy_binding, a_rule
+from tests.helpers.objects.builders import a_meter, a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.slow
 

@@ -14,16 +14,16 @@ from aiohttp import web
 
 from apis.meta.values import Object
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
-from tests.builders import a_core, a_meter, a_pod, a_quota
-from tests.etcd_process import EtcdProcess
-from tests.facts import mentions
-from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.api import Answer
-from tests.harness.etcd import Backup
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.ports import reserved_port
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Answer
+from tests.helpers.etcd.inspection import Backup
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_core, a_meter, a_pod, a_quota
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.slow
 

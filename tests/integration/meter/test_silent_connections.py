@@ -6,14 +6,14 @@ from apis.garden.v1beta1.metering import heartbeat
 from quotaapi.kube.api_client import WATCH_GRACE_SECONDS
 from quotaapi.kube.informer import PAUSE_SECONDS, WATCH_SECONDS
 from quotaapi.kube.kube_api import TIMEOUT_SECONDS
-from tests.harness.silence import proxied
+from tests.helpers.network.silence import proxied
 
 pytestmark = pytest.mark.integration
 
 
 @pytest.mark.slow
 async def test_a_deleted_pod_is_released(metered, fake, server, monkeypatch) -> None:
-    monkeypatch.setattr("tests.harness.meter.COMMAND", ("-m", "tests.harness.silence"))
+    monkeypatch.setattr("tests.helpers.meter.process.COMMAND", ("-m", "tests.helpers.network.silence"))
     namespace = await metered.namespace({"pods": "1"})
     async with (
         proxied(fake.kubeconfig) as (to_cluster, cluster_config),

@@ -16,7 +16,7 @@ from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook.handler import Webhook
-from tests.builders import a_meter, a_metered_cluster, a_pod
+from tests.helpers.objects.builders import a_meter, a_metered_cluster, a_pod
 
 pytestmark = pytest.mark.slow
 

@@ -5,9 +5,9 @@ import asyncio
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 
 async def quota_events_sent(server: ServerProcess) -> float:

@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import decode_json
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
-from tests.documented import example
-from tests.harness.api import Api, Object
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.documented import example
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 GUIDE = "docs/reference/security.md"
 PREFIX = "quota.garden.sapcloud.io/"

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from hack.metrics_page import METER_PREFIX, declarations
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import path_of
-from tests.harness.metrics import total
-from tests.harness.server import ServerProcess
-from tests.waiting import wait_until
+from tests.helpers.clients.api import path_of
+from tests.helpers.monitoring.metrics import total
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import wait_until
 
 WITH_OPTIONS = (
     "apiserver_audit_",

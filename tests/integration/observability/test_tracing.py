@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
-from tests.harness.ports import reserved_port
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 grpc = pytest.importorskip("grpc")
 collector = pytest.importorskip("opentelemetry.proto.collector.trace.v1.trace_service_pb2_grpc")

@@ -1,6 +1,6 @@
 """OpenAPI documents served by a complete server."""
 
-from tests.harness.server import ServerProcess
+from tests.helpers.server.process import ServerProcess
 
 AGGREGATED = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 KUBECTL_V2 = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"

@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from apis.garden.v1beta1.register import RESOURCES
-from tests.harness.server import ServerProcess
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.skipif(shutil.which("kubectl") is None, reason="there is no kubectl")
 

@@ -1,7 +1,7 @@
 """The users of a namespace can see the limits that apply to them, with kubectl and over HTTP."""
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 
 ONE = "garden-one"
 TWO = "garden-two"

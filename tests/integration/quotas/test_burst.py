@@ -2,11 +2,11 @@
 
 import re
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
-from tests.harness.burst import CLIENTS, CREATES, LIMIT, burst, split
-from tests.harness.etcd import assert_exact, counters
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.clients.burst import CLIENTS, CREATES, LIMIT, burst, split
+from tests.helpers.etcd.inspection import assert_exact, counters
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 
 def failed_compares(server: ServerProcess) -> str:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.builders import a_claim, a_quota, a_request
-from tests.harness.api import Api, Object
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.objects.builders import a_claim, a_quota, a_request
+from tests.helpers.waiting import until
 
 PARENT = "namespaces/platform/quotas/research"
 DRY_RUN = {"dryRun": "All"}

@@ -13,13 +13,22 @@ from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.garden.v1beta1.quotas.quota import ready_condition
 from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
-from tests.builders import a_binding, a_claim, a_core, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot
-from tests.facts import mentions
-from tests.harness.api import Api, Object
-from tests.harness.cluster_reports import report_entries
-from tests.harness.server import ServerProcess
-from tests.harness.set_clock import SetClock
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.facts import mentions
+from tests.helpers.meter.cluster_reports import report_entries
+from tests.helpers.objects.builders import (
+    a_binding,
+    a_claim,
+    a_core,
+    a_meter,
+    a_metered_cluster,
+    a_profile,
+    a_quota,
+    a_shoot,
+)
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.waiting import until
 
 BLUE = {"team": "blue"}
 METERED = {"matchLabels": {"metered": "true"}}

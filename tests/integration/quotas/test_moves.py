@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_claim, a_quota, a_request
-from tests.facts import mentions
-from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact
-from tests.harness.set_clock import SetClock
-from tests.harness.timed_installation import TimedInstallation, timed_installation
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_claim, a_quota, a_request
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.server.timed_installation import TimedInstallation, timed_installation
+from tests.helpers.waiting import until
 
 START = datetime(2026, 3, 2, tzinfo=UTC)
 TEAM = {"team": "vision"}

@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 
 from apis.meta.types.quantity import nanos_of
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Answer, Api
-from tests.harness.burst import burst, split
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.clients.burst import burst, split
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 SHOOTS = 5000
 MORE = 1000

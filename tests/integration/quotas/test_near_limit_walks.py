@@ -7,10 +7,10 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -13,13 +13,13 @@ from quotaapi.__main__ import main
 from storage.etcd import wire
 from storage.etcd.store import EtcdStore
 from storage.interface import UnreadableRecord
-from tests.builders import a_claim, a_core, a_quota
-from tests.contract.stacks import etcd_stack
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import Api, Object
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.integration.etcd.helpers import create, history
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.transactions import create, history
+from tests.helpers.objects.builders import a_claim, a_core, a_quota
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
 
 NAMESPACE = "garden-trial"
 NAMES = [f"example.com/{number:050}" for number in range(50)]

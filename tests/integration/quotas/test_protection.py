@@ -8,12 +8,12 @@ import pytest
 
 from apis.garden.v1beta1.common.fields import IN_USE
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
-from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
-from tests.facts import mentions
-from tests.harness.api import Api, Object, path_of
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object, path_of
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 QUOTA = a_quota(name="quota", scope="project", metrics={"cpu": "8"})
 BINDING = a_binding(quotas=["quota"])

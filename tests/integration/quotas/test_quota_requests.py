@@ -9,12 +9,12 @@ import pytest
 from admission.quota.write_rules.quota_change import REFRESHED_USAGES
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
-from tests.facts import mentions
-from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 NAMESPACE = "garden-dev"
 USAGE = "garden-trial.share"

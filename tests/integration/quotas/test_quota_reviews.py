@@ -9,10 +9,10 @@ from random import Random
 import pytest
 import pytest_asyncio
 
-from tests.builders import a_binding, a_shoot, a_worker, an_object
-from tests.harness.api import Api, Object
-from tests.harness.etcd import fingerprint
-from tests.integration.quotas.review_cases import (
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.inspection import fingerprint
+from tests.helpers.objects.builders import a_binding, a_shoot, a_worker, an_object
+from tests.helpers.objects.review_cases import (
     NAMESPACE,
     WORLD,
     Cases,

@@ -3,11 +3,11 @@
 import asyncio
 from pathlib import Path
 
-from tests.builders import a_binding, a_claim, a_quota
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 REQUESTS = 60
 

@@ -4,10 +4,10 @@ import re
 
 import pytest
 
-from tests.builders import a_binding, a_claim, a_meter, a_quota, a_request
-from tests.documented import example
-from tests.facts import mentions
-from tests.harness.api import Api
+from tests.helpers.clients.api import Api
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota, a_request
 
 pytestmark = pytest.mark.integration
 

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_request, a_shoot
-from tests.facts import mentions
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import Api, Object
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 BLUE = {"team": "blue"}
 NAMESPACES = [f"ns-{number}" for number in range(6)]

@@ -2,12 +2,12 @@
 
 from pathlib import Path
 
-from tests.builders import a_claim, a_quota, a_request
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.builders import a_claim, a_quota, a_request
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 GPU = "requests.nvidia.com/gpu"
 BLUE = {"team": "blue"}

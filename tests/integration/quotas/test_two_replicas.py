@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
-from tests.harness.burst import CREATES, LIMIT, burst, split
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.clients.burst import CREATES, LIMIT, burst, split
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 
 @pytest.mark.parametrize("scope", ["secret", pytest.param("project", marks=pytest.mark.slow)])

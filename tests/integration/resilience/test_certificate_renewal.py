@@ -10,9 +10,9 @@ import aiohttp
 import pytest
 import yaml
 
-from tests.builders import a_quota
-from tests.harness.api import Api
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import ServerProcess
 
 PROGRAM = """
 import sys

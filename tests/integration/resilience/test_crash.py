@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.etcd_process import DURABLE, EtcdProcess
-from tests.harness.api import Answer, Api
-from tests.harness.burst import LIMIT, assert_kept, burst, have_quota, shoots, split
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.clients.burst import LIMIT, assert_kept, burst, have_quota, shoots, split
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.etcd.process import DURABLE, EtcdProcess
+from tests.helpers.server.process import ServerProcess
 
 
 def once(count: int, action: Callable[[], None]) -> Callable[[int], None]:

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
-from tests.etcd_process import EtcdProcess
-from tests.harness.api import Answer, Api, Object, path_of
-from tests.harness.etcd import assert_exact
-from tests.harness.fault_proxy import Copy, FaultProxy, fault_proxy
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Answer, Api, Object, path_of
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.network.fault_proxy import Copy, FaultProxy, fault_proxy
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.server.process import ServerProcess
 
 COUNT = 40
 

@@ -3,11 +3,11 @@
 import asyncio
 from pathlib import Path
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.etcd_process import EtcdProcess
-from tests.harness.api import Answer, Api
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 ANSWER_SECONDS = 30
 """The admission timeout of ten seconds, plus a margin."""

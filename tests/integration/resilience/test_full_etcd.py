@@ -15,14 +15,14 @@ import pytest
 
 from storage.etcd import wire
 from storage.etcd.releases import find_binary
-from tests.builders import a_binding, a_claim, a_profile, a_quota, a_shoot, a_worker
-from tests.documented import example
-from tests.etcd_process import BINARIES, EtcdProcess
-from tests.faults.etcd_cluster import Member, three_members
-from tests.harness.api import Answer, Api, Object
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.etcd.three_members import Member, three_members
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 QUOTA_BYTES = 4 << 20
 WRITES = 60

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 import requests
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
-from tests.harness.etcd import assert_exact
-from tests.harness.server import ROOT, ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ROOT, ServerProcess
+from tests.helpers.waiting import until
 
 QUOTA = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 SHOOT = "/registry/garden.sapcloud.io/shoots/garden-dev/shoot"

@@ -14,12 +14,12 @@ import aiohttp
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota
-from tests.etcd_process import EtcdProcess
-from tests.harness.api import Api, Object
-from tests.harness.fault_proxy import FaultProxy, fault_proxy
-from tests.harness.server import GROUP_PATH, ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.network.fault_proxy import FaultProxy, fault_proxy
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
+from tests.helpers.waiting import until
 
 WRITES = 1_000
 MANY_WRITES = 5_000

@@ -17,14 +17,14 @@ from quotaapi.kube.informer import Informer
 from storage.etcd import snapshot, wire
 from storage.etcd.client import Client
 from storage.versioner import revision_of
-from tests.background import run_during_test
-from tests.builders import a_profile
-from tests.harness.api import Api
-from tests.harness.etcd import current_revision
-from tests.harness.fault_proxy import FaultProxy, fault_proxy
-from tests.harness.server import GROUP_PATH, ServerProcess
-from tests.harness.silence import proxied
-from tests.waiting import until
+from tests.helpers.background import run_during_test
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.inspection import current_revision
+from tests.helpers.network.fault_proxy import FaultProxy, fault_proxy
+from tests.helpers.network.silence import proxied
+from tests.helpers.objects.builders import a_profile
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 

@@ -7,10 +7,10 @@ import pytest
 import requests
 
 from apis.meta.encoding.codec import encode
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
-from tests.harness.api import Object, path_of
-from tests.harness.etcd import fingerprint
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Object, path_of
+from tests.helpers.etcd.inspection import fingerprint
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.server.process import ServerProcess
 
 JSON = "application/json"
 YAML = "application/yaml"

@@ -16,13 +16,13 @@ from quotaapi.cli.verify.revisions import RevisionRange, verify
 from quotaapi.cli.verify.stored_objects import Change
 from quotaapi.cli.verify.verifier import Verifier
 from quotaapi.controllers.runtime.leader_election import TTL_SECONDS
-from tests.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
-from tests.harness.backend import open_backend
-from tests.harness.burst import burst, split
-from tests.harness.etcd import assert_exact, counters
-from tests.harness.server import ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api
+from tests.helpers.clients.burst import burst, split
+from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.inspection import assert_exact, counters
+from tests.helpers.objects.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 QUOTA_KEY = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 OFTEN = ("--resync-interval", "500ms")

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 QUOTA = "namespaces/garden-trial/quotas/quota"
 MINE = {"User-Agent": "someone/1.0 (linux)"}

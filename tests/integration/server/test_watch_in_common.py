@@ -7,9 +7,9 @@ import aiohttp
 import pytest
 
 from apis.meta.encoding import codec
-from tests.builders import a_quota
-from tests.harness.api import Api
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 QUOTAS = f"{GROUP_PATH}/namespaces/garden-trial/quotas"
 TABLE = "application/json;as=Table;g=meta.k8s.io;v=v1"

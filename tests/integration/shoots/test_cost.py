@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot, a_worker
-from tests.facts import mentions
-from tests.harness.api import Answer, Api, Object
-from tests.integration.quotas.review_cases import review
-from tests.waiting import until
+from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot, a_worker
+from tests.helpers.objects.review_cases import review
+from tests.helpers.waiting import until
 
 
 async def limit_cost(api: Api, limit: str, **prices: str) -> None:

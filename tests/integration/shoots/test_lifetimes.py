@@ -14,14 +14,14 @@ from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.encoding.codec import decode_json
 from apis.meta.schema.object_meta import MAX_ANNOTATIONS_BYTES
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.admission_configurations import a_policy, a_policy_binding, a_rule
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.admission_folder import AdmissionFolder
-from tests.harness.api import Api, Object
-from tests.harness.burst import burst, split
-from tests.harness.etcd import assert_exact
-from tests.harness.server import GROUP_PATH, ServerProcess
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.clients.burst import burst, split
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.objects.admission_configurations import a_policy, a_policy_binding, a_rule
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.admission_folder import AdmissionFolder
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
+from tests.helpers.waiting import until
 
 FINALIZER = "example.org/teardown"
 SHOOTS = 600

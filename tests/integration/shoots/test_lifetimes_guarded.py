@@ -6,9 +6,9 @@ import pytest
 
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.harness.api import Api
-from tests.harness.server import ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 

@@ -1,10 +1,10 @@
 """ShootLimitRanges over HTTP: defaults, errors and warnings."""
 
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
-from tests.facts import mentions
-from tests.harness.api import Api, path_of
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Api, path_of
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 RANGE = "ShootLimitRange garden-dev"
 WORKER = "spec.cloud.aws.workers[0]"

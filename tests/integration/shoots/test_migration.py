@@ -3,9 +3,9 @@
 import pytest
 
 from apis.meta.values import Object
-from tests.builders import API_VERSION, a_binding, a_profile, a_quota, a_shoot, an_object
-from tests.harness.api import Api
-from tests.harness.server import GROUP_PATH, ServerProcess
+from tests.helpers.clients.api import Api
+from tests.helpers.objects.builders import API_VERSION, a_binding, a_profile, a_quota, a_shoot, an_object
+from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
 QUOTAS = "namespaces/garden-trial/quotas"
 

@@ -6,8 +6,8 @@ from datetime import datetime
 import pytest
 import pytest_asyncio
 
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
-from tests.harness.api import Api, Object
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 
 TRIAL = "garden-trial"
 ONE = "garden-one"

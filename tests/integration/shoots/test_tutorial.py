@@ -6,8 +6,8 @@ import pytest
 
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
-from tests.documented import example
-from tests.harness.server import ROOT, ServerProcess
+from tests.helpers.documented import example
+from tests.helpers.server.process import ROOT, ServerProcess
 
 pytestmark = pytest.mark.integration
 

@@ -14,7 +14,7 @@ from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
 from apis.meta.structured_merge import field_set
 from apis.meta.structured_merge.object_types import compare_objects
 from apis.meta.values import Object
-from tests.builders import API_VERSION
+from tests.helpers.objects.builders import API_VERSION
 
 NOW = "2024-01-01T00:00:00Z"
 MANAGERS = st.sampled_from(["alice", "bob", "eve"])

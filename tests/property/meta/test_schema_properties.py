@@ -12,7 +12,7 @@ from apis.meta.resource import Resource
 from apis.meta.schema.structural import ListOf, MapOf, SchemaNode, Struct
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
-from tests.prepared import faults, settle
+from tests.helpers.objects.prepared import faults, settle
 
 every_kind = pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.kind)
 

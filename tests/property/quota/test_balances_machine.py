@@ -1,5 +1,5 @@
 """Any sequence of writes on the pure balances, against sums over the objects that exist."""
 
-from tests.property.quota.balances_machine import BalancesMachine
+from tests.helpers.in_process.balances_machine import BalancesMachine
 
 TestBalances = BalancesMachine.TestCase

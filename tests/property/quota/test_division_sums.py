@@ -7,7 +7,7 @@ from admission.quota.model.division_sums import Share, division_sums
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import quota_view
 from apis.meta.types.quantity import NANOS
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 NAMESPACES = ("ann", "bob", "eve")
 amounts = st.dictionaries(st.sampled_from(("cpu", "gpu")), st.integers(0, 9).map(str))

@@ -14,8 +14,8 @@ from apis.garden.storage_keys import namespace_ledger_key
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from tests import builders
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects import builders
 
 
 def a_group(name: str) -> st.SearchStrategy[Object]:

@@ -14,8 +14,8 @@ from admission.quota.write_rules.repair_change import LedgerDiscrepancy, LedgerR
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Put
 from quotaapi.cli.verify.verifier import Verifier
-from tests import builders
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects import builders
 
 NAMESPACES = ("garden-a", "garden-b")
 CHARGES = st.dictionaries(st.sampled_from(("cpu", "memory", "shoots")), st.sampled_from(("1", "4", "16Gi")), max_size=2)

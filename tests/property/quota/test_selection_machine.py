@@ -16,9 +16,7 @@ from apis.meta.storage.record import Record
 from apis.meta.unstructured import at
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
-from tests import builders
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.property.quota.balances_machine import (
+from tests.helpers.in_process.balances_machine import (
     ASKED,
     BINDINGS,
     LIMITS,
@@ -27,6 +25,8 @@ from tests.property.quota.balances_machine import (
     SHOOTS,
     BalancesMachine,
 )
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects import builders
 
 SELECTING = st.sampled_from(("n1", "n2", "n3", "n4"))
 LABELS = st.dictionaries(st.just("team"), st.sampled_from(("blue", "red")))

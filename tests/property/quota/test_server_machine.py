@@ -5,9 +5,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
 from apis.garden.storage_keys import object_key
-from tests import builders
-from tests.fakes.in_memory_server import InMemoryServer
-from tests.property.quota.balances_machine import (
+from tests.helpers.in_process.balances_machine import (
     BINDINGS,
     NAMESPACES,
     POOLS,
@@ -15,6 +13,8 @@ from tests.property.quota.balances_machine import (
     BalancesMachine,
     workers,
 )
+from tests.helpers.in_process.in_memory_server import InMemoryServer
+from tests.helpers.objects import builders
 
 
 class ServerMachine(BalancesMachine):

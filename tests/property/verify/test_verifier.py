@@ -20,7 +20,7 @@ from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_quota, a_shoot, an_object
+from tests.helpers.objects.builders import a_binding, a_quota, a_shoot, an_object
 
 QUOTA_NAMESPACE = "garden-trial"
 NAMESPACES = ("garden-a", "garden-b")

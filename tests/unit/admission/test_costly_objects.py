@@ -13,8 +13,8 @@ from apis.meta.fieldmanager.managed_fields import APPLY, UPDATE, Entries, capped
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
 from apis.meta.structured_merge import field_set
 from apis.meta.values import Object
-from tests.builders import a_shoot, a_worker
-from tests.pace import times_longer
+from tests.helpers.objects.builders import a_shoot, a_worker
+from tests.helpers.pace import times_longer
 
 LONG = "a" * 10_000
 MANY = 300

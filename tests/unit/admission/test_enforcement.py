@@ -8,8 +8,8 @@ from admission.enforcement.condition import judge
 from admission.enforcement.metering import Metering, MeterState
 from admission.enforcement.verdict import Verdict
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
-from tests.builders import a_core, a_metered_cluster, a_quota, an_entry
-from tests.fakes.meter_states import HUB_UID, a_meter_state, state_in
+from tests.helpers.fakes.meter_states import HUB_UID, a_meter_state, state_in
+from tests.helpers.objects.builders import a_core, a_metered_cluster, a_quota, an_entry
 
 
 def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -> None:

@@ -1,6 +1,6 @@
 from admission.parsed_records import MAX_BODY_BYTES, ParsedRecords
 from apis.meta.values import Object
-from tests.admission_examples import a_quota, record_of
+from tests.helpers.objects.admission_examples import a_quota, record_of
 
 
 def counting(parsed: list[str], size: int = 2) -> ParsedRecords[str]:

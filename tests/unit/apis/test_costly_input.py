@@ -28,8 +28,8 @@ from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.negotiation import clauses
 from quotaapi.apiserver.endpoints.request.query import create_options
 from quotaapi.apiserver.observability.audit.event import source_ips
-from tests.pace import times_longer
-from tests.status_errors import raises_status
+from tests.helpers.pace import times_longer
+from tests.helpers.status_errors import raises_status
 
 LONG = "a" * 100_000
 REPEATED_KEYS = b"{" + b"a," * 5000 + b"}"

@@ -16,8 +16,8 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, Struct
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import Written
-from tests.builders import a_quota
-from tests.fakes.registry_rig import Rig
+from tests.helpers.in_process.registry_rig import Rig
+from tests.helpers.objects.builders import a_quota
 
 NAME = "io.sapcloud.garden.v1beta1.Quota"
 GREEN = Integer(doc="How green it is.", minimum=0, maximum=255, default=7)

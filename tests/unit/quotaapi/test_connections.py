@@ -18,8 +18,8 @@ from apis.meta.connections import ConnectionPool
 from quotaapi.apiserver.webhooks.https_client import WebhookClient
 from quotaapi.apiserver.webhooks.review import CallError
 from quotaapi.https.listener import Listener
-from tests.frontproxy.pki import Authority
-from tests.harness.fault_proxy import fault_proxy
+from tests.helpers.network.fault_proxy import fault_proxy
+from tests.helpers.network.pki import Authority
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads Linux's socket options")
 

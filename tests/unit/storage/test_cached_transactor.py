@@ -12,8 +12,8 @@ from apis.meta.storage.transaction import (
     Unavailable,
 )
 from storage.cached_transactor import CachedTransactor
-from tests.fakes.memory_backend import MemoryBackend
-from tests.storage_kit import a_put, a_stack, creating, deleting, running, shoot_key
+from tests.helpers.etcd.storage_kit import a_put, a_stack, creating, deleting, running, shoot_key
+from tests.helpers.fakes.memory_backend import MemoryBackend
 
 KEY = shoot_key("x")
 OTHER = shoot_key("y")

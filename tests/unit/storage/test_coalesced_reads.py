@@ -7,7 +7,7 @@ import pytest
 
 from apis.meta.storage.transaction import Unavailable
 from storage.coalesced_reads import CoalescedReads
-from tests.waiting import idle
+from tests.helpers.waiting import idle
 
 
 class Source:

@@ -6,7 +6,7 @@ import pytest
 
 from storage.cache.continuation import Continuation, read_token, write_token
 from storage.interface import BadContinueToken
-from tests.storage_kit import SHOOTS, shoot_key
+from tests.helpers.etcd.storage_kit import SHOOTS, shoot_key
 
 CONTINUATION = Continuation(17_999, shoot_key("x"))
 

@@ -9,7 +9,7 @@ from apis.meta.storage.record import Record
 from storage.cache.fanout import HAND_OUT_BYTES, HAND_OUT_EVENTS, Fanout, QueueFull
 from storage.cache.watch_cache import WatchCache, event_filter
 from storage.interface import Event, Expired, Facts, RawEvent
-from tests.storage_kit import EXTRACTS, QUOTAS, SHOOTS, put_event, removal, shoot_key, versions
+from tests.helpers.etcd.storage_kit import EXTRACTS, QUOTAS, SHOOTS, put_event, removal, shoot_key, versions
 
 A = shoot_key("x", "garden-a")
 B = shoot_key("x", "garden-b")

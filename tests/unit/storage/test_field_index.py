@@ -1,7 +1,7 @@
 """A list with a field selector only has to look at the objects in that field's index."""
 
 from storage.cache.watch_cache import WatchCache
-from tests.storage_kit import EXTRACTS, SHOOTS, a_record, shoot_key
+from tests.helpers.etcd.storage_kit import EXTRACTS, SHOOTS, a_record, shoot_key
 
 
 def test_a_required_field_narrows_the_entries_if_it_has_an_index() -> None:

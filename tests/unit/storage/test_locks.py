@@ -6,7 +6,7 @@ from contextlib import AsyncExitStack
 import pytest
 
 from storage.locks import Locks
-from tests.waiting import idle
+from tests.helpers.waiting import idle
 
 
 async def test_exclusive_lock_refuses_every_other_lock_of_the_key() -> None:

@@ -15,9 +15,9 @@ from apis.meta.storage.transaction import Put, Transaction
 from storage.interface import ListOptions, RawPage
 from storage.paging import FIRST_PAGE_KEYS, PAGE_BYTES, read_pages
 from storage.versioner import list_version
-from tests.builders import a_shoot
-from tests.fakes.memory_backend import MemoryBackend
-from tests.storage_kit import SHOOTS, running, shoot_key
+from tests.helpers.etcd.storage_kit import SHOOTS, running, shoot_key
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.objects.builders import a_shoot
 
 
 class MeasuredBackend(MemoryBackend):

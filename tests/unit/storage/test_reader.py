@@ -20,9 +20,8 @@ from storage.interface import (
 )
 from storage.paging import PAGE_BYTES
 from storage.stack import Stack
-from tests import storage_kit
-from tests.fakes.memory_backend import MemoryBackend
-from tests.storage_kit import (
+from tests.helpers.etcd import storage_kit
+from tests.helpers.etcd.storage_kit import (
     SHOOTS,
     a_body,
     a_put,
@@ -33,7 +32,8 @@ from tests.storage_kit import (
     take,
     versions,
 )
-from tests.waiting import idle
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.waiting import idle
 
 KEYS = [shoot_key(f"shoot-{number}") for number in range(5)]
 

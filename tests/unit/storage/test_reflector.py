@@ -9,8 +9,7 @@ from apis.meta.storage.transaction import Snapshot, Unavailable
 from storage.cache.reflector import ReflectorSettings, ReflectorState
 from storage.interface import Expired, ListOptions, RawEvent
 from storage.stack import CacheLimits
-from tests.fakes.memory_backend import Deaf, MemoryBackend
-from tests.storage_kit import (
+from tests.helpers.etcd.storage_kit import (
     SHOOTS,
     a_stack,
     creating,
@@ -20,7 +19,8 @@ from tests.storage_kit import (
     take,
     versions,
 )
-from tests.waiting import until
+from tests.helpers.fakes.memory_backend import Deaf, MemoryBackend
+from tests.helpers.waiting import until
 
 KEY = shoot_key("x")
 SMALL_PAGES = ReflectorSettings(page_keys=2, first_delay_seconds=0.001, longest_delay_seconds=0.01)

@@ -11,9 +11,7 @@ from storage.cache import replay
 from storage.cache.subscription import HAND_OUT_EVENTS
 from storage.interface import Expired, Facts, HistoryEvent, ListOptions, UnreadableRecord
 from storage.stack import CacheLimits, Stack
-from tests.fakes.clock import Clock
-from tests.fakes.memory_backend import MemoryBackend
-from tests.storage_kit import (
+from tests.helpers.etcd.storage_kit import (
     SHOOTS,
     a_body,
     a_put,
@@ -25,7 +23,9 @@ from tests.storage_kit import (
     take,
     versions,
 )
-from tests.waiting import until
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.waiting import until
 
 SMALL = CacheLimits(window_events=1)
 LEDGER = quota_references_key("garden-core", "q")

@@ -2,7 +2,7 @@
 
 from apis.meta.storage.transaction import Snapshot
 from storage.uncached_writes import UncachedWrites
-from tests.storage_kit import a_record
+from tests.helpers.etcd.storage_kit import a_record
 
 
 class _Cache:

@@ -10,7 +10,7 @@ from apis.meta.storage.record import Header
 from storage.cache.watch_cache import BYTES_PER_EVENT, WatchCache
 from storage.etcd import records
 from storage.interface import RawEvent
-from tests.storage_kit import (
+from tests.helpers.etcd.storage_kit import (
     EXTRACTS,
     QUOTAS,
     SHOOTS,

@@ -14,14 +14,14 @@ import pytest
 
 from quotaapi.console.plugin.session import Session
 from quotaapi.kube.api_client import KubeClient
-from tests.builders import a_claim, a_meter, a_metered_cluster
-from tests.fakes.kube_apiserver import FakeKubeApiserver
-from tests.harness.etcd import running_etcd
-from tests.harness.evicting_meter import EvictingMeter
-from tests.harness.metered_cluster import MeteredCluster
-from tests.harness.server import ServerProcess
-from tests.harness.set_clock import SetClock
-from tests.integration.meter.eviction.scene import CPU, Scene
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.meter.evicting_meter import EvictingMeter
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.spent_budget import CPU, Scene
+from tests.helpers.objects.builders import a_claim, a_meter, a_metered_cluster
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.server.set_clock import SetClock
 
 
 @pytest.fixture(scope="session")

@@ -15,12 +15,12 @@ from quotaapi.meter.kueue.activation import INCOMPLETE
 from quotaapi.meter.kueue.controller import WorkloadController
 from quotaapi.meter.kueue.demand import metrics_of
 from quotaapi.meter.kueue.occupancy import IDLE_SECONDS
-from tests.builders import a_meter, a_pod
-from tests.documented import example
-from tests.fakes.kube_apiserver import RESOURCES, Served
-from tests.harness.api import Api, Object
-from tests.integration.meter.eviction.scene import CPU, GRACE, Scene, gauge, grant
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.documented import example
+from tests.helpers.fakes.kube_apiserver import RESOURCES, Served
+from tests.helpers.meter.spent_budget import CPU, GRACE, Scene, gauge, grant
+from tests.helpers.objects.builders import a_meter, a_pod
+from tests.helpers.waiting import until
 
 RESERVED = {"conditions": [{"type": "QuotaReserved", "status": "True"}]}
 OWNER = {"apiVersion": "example.com/v1", "kind": "Training", "name": "train", "uid": "owner"}

@@ -11,10 +11,10 @@ from quotaapi.console.plugin.view import View
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.eviction import pod_api
-from tests.builders import a_claim, a_correction
-from tests.harness.server import ServerProcess
-from tests.integration.meter.eviction.scene import CPU, GRACE, Relief, Scene, grant, replace_pod
-from tests.waiting import until
+from tests.helpers.meter.spent_budget import CPU, GRACE, Relief, Scene, grant, replace_pod
+from tests.helpers.objects.builders import a_claim, a_correction
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
 
 
 async def correct(scene: Scene) -> None:

@@ -12,13 +12,13 @@ from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.eviction.evictor import Evictor
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.builders import a_core, a_meter
-from tests.documented import example
-from tests.fakes.kube_apiserver import RESOURCES, Served
-from tests.harness.api import Api, Object
-from tests.harness.evicting_meter import SWITCH_PATH
-from tests.integration.meter.eviction.scene import CPU, GRACE, Scene, gauge
-from tests.waiting import until
+from tests.helpers.clients.api import Api, Object
+from tests.helpers.documented import example
+from tests.helpers.fakes.kube_apiserver import RESOURCES, Served
+from tests.helpers.meter.evicting_meter import SWITCH_PATH
+from tests.helpers.meter.spent_budget import CPU, GRACE, Scene, gauge
+from tests.helpers.objects.builders import a_core, a_meter
+from tests.helpers.waiting import until
 
 
 async def test_the_quota_of_the_guide_is_valid(api: Api) -> None:

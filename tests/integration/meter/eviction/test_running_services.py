@@ -11,12 +11,12 @@ from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.workloads.running_services import MEMORY_SECONDS
-from tests.builders import a_claim, a_meter, a_pod
-from tests.facts import mentions
-from tests.fakes.kube_apiserver import RESOURCES, Served
-from tests.harness.api import Object
-from tests.integration.meter.eviction.scene import CPU, Scene
-from tests.waiting import until
+from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.kube_apiserver import RESOURCES, Served
+from tests.helpers.meter.spent_budget import CPU, Scene
+from tests.helpers.objects.builders import a_claim, a_meter, a_pod
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.usefixtures("verified")
 

@@ -5,10 +5,10 @@ import pytest
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION
 from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
-from tests.builders import a_pod
-from tests.harness.evicting_meter import SWITCH_PATH
-from tests.integration.meter.eviction.scene import GRACE, Relief, Scene, gauge, grant, replace_pod
-from tests.waiting import until
+from tests.helpers.meter.evicting_meter import SWITCH_PATH
+from tests.helpers.meter.spent_budget import GRACE, Relief, Scene, gauge, grant, replace_pod
+from tests.helpers.objects.builders import a_pod
+from tests.helpers.waiting import until
 
 
 async def only_warn(scene: Scene) -> None:

@@ -3,7 +3,7 @@
 import pytest
 
 from admission.meter_pricing.charged_metrics import charged_metrics
-from tests.builders import a_meter
+from tests.helpers.objects.builders import a_meter
 
 GOLD = "gold.storageclass.storage.k8s.io/requests.storage"
 OF_PODS = {"requests.cpu", "limits.memory", "requests.nvidia.com/gpu"}

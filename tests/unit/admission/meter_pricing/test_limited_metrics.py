@@ -7,7 +7,7 @@ import pytest
 from admission.meter_pricing.limited_metrics import limited_by, parse_quota
 from apis.meta.values import Object
 from quotaapi.kube.keys import key_of
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 
 def quota(name: str, metrics: Iterable[str], parent: str = "") -> Object:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.admission_examples import FakeLookups
+from tests.helpers.objects.admission_examples import FakeLookups
 
 
 @pytest.fixture

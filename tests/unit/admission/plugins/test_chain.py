@@ -5,8 +5,8 @@ import pytest
 from admission.attributes import Attributes
 from admission.chain import Chain
 from apis.meta.errors import StatusError
-from tests.admission_examples import a_binding, creating, shoot_with, updating
-from tests.status_errors import raises_status
+from tests.helpers.objects.admission_examples import a_binding, creating, shoot_with, updating
+from tests.helpers.status_errors import raises_status
 
 
 class Saying:

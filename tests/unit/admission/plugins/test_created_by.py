@@ -4,9 +4,9 @@ import pytest
 
 from admission.plugins.created_by import CREATED_BY, CreatedBy
 from apis.meta.user import UserInfo
-from tests.admission_examples import a_binding, creating, shoot_with, updating
-from tests.builders import a_claim
-from tests.unit.admission.plugins.helpers import annotations_of
+from tests.helpers.in_process.plugins import annotations_of
+from tests.helpers.objects.admission_examples import a_binding, creating, shoot_with, updating
+from tests.helpers.objects.builders import a_claim
 
 
 async def test_a_new_shoot_names_its_author_whatever_it_says() -> None:

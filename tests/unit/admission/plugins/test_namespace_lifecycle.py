@@ -5,7 +5,7 @@ import pytest
 from admission.cluster_lookups import NamespacePhase
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from apis.meta.errors import StatusError
-from tests.admission_examples import (
+from tests.helpers.objects.admission_examples import (
     NAMESPACE,
     FakeLookups,
     a_profile,

@@ -22,17 +22,17 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.admission_sources.manifest_folder import ManifestSource
 from quotaapi.apiserver.auth.interface import Decision
-from tests.admission_configurations import (
+from tests.helpers.objects.admission_configurations import (
     a_config_map,
     a_policy,
     a_policy_binding,
     a_rule,
     an_object,
 )
-from tests.admission_examples import USER, creating, removing, updating
-from tests.builders import a_request, a_shoot
-from tests.harness.server import ROOT
-from tests.policy_examples import HOSTILE, a_runtime, policy_plugin
+from tests.helpers.objects.admission_examples import USER, creating, removing, updating
+from tests.helpers.objects.builders import a_request, a_shoot
+from tests.helpers.objects.policy_examples import HOSTILE, a_runtime, policy_plugin
+from tests.helpers.server.process import ROOT
 
 CONFIG_MAPS = {"apiVersion": "v1", "kind": "ConfigMap"}
 ALL_PARAMS = {"selector": {}, "parameterNotFoundAction": "Deny"}

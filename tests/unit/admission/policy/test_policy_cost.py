@@ -28,11 +28,11 @@ from quotaapi.apiserver.admission_sources.manifest_folder import FolderContent, 
 from quotaapi.apiserver.admission_sources.manifests import parse_manifests
 from quotaapi.apiserver.offload import ThreadOffload
 from quotaapi.apiserver.webhooks.configured import ConfiguredWebhooks
-from tests.admission_configurations import a_policy, a_policy_binding, a_rule
-from tests.admission_examples import creating, updating
-from tests.builders import a_shoot, a_worker
-from tests.harness.server import ROOT
-from tests.policy_examples import HOSTILE, a_large_shoot, a_runtime, policy_plugin
+from tests.helpers.objects.admission_configurations import a_policy, a_policy_binding, a_rule
+from tests.helpers.objects.admission_examples import creating, updating
+from tests.helpers.objects.builders import a_shoot, a_worker
+from tests.helpers.objects.policy_examples import HOSTILE, a_large_shoot, a_runtime, policy_plugin
+from tests.helpers.server.process import ROOT
 
 LOW_LIMIT = 100_000
 """A limit that is reached quickly, but only in a thread."""

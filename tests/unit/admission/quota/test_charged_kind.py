@@ -12,9 +12,9 @@ from apis.garden.v1beta1.gardener.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import Header
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from tests import builders
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import exceeded_limits, raises_status
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects import builders
+from tests.helpers.status_errors import exceeded_limits, raises_status
 
 
 class TrialKind:

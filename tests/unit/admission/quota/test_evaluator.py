@@ -18,12 +18,12 @@ from apis.meta.storage.transaction import (
     Unavailable,
 )
 from apis.meta.values import Object
-from tests import builders
-from tests.fakes.memory_backend import Deaf, MemoryBackend
-from tests.object_writes import object_write
-from tests.status_errors import exceeded_limits, raises_status
-from tests.unit.admission.quota.replica import Replica, replica
-from tests.waiting import until
+from tests.helpers.fakes.memory_backend import Deaf, MemoryBackend
+from tests.helpers.in_process.replica import Replica, replica
+from tests.helpers.objects import builders
+from tests.helpers.objects.object_writes import object_write
+from tests.helpers.status_errors import exceeded_limits, raises_status
+from tests.helpers.waiting import until
 
 QUOTA = "garden.sapcloud.io/quotas/garden-trial/quota"
 

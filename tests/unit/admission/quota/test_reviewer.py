@@ -12,10 +12,10 @@ from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Put, TooLarge, TransactionConflict
 from apis.meta.values import Object
-from tests import builders
-from tests.fakes.memory_storage import MemoryStorage
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.object_writes import object_write
+from tests.helpers.in_process.memory_storage import MemoryStorage
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects import builders
+from tests.helpers.objects.object_writes import object_write
 
 SHOOT = builders.a_shoot(workers=[builders.a_worker(maximum=3)])
 KEY = object_key("shoots", "garden-dev", "shoot")

@@ -5,7 +5,7 @@ from admission.shoots.prices.metric_evaluators import EVALUATORS, UNCHARGED
 from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.v1beta1.common.metric_names import METRICS
 from apis.meta.values import Object
-from tests.admission_examples import a_profile, a_worker, charge_by, record_of, shoot_with
+from tests.helpers.objects.admission_examples import a_profile, a_worker, charge_by, record_of, shoot_with
 
 
 def faults(shoot: Object, profile: Object | None, prices: Object | None = None) -> list[str]:

@@ -6,7 +6,7 @@ from admission.shoots.prices.charges import charge
 from apis.garden.v1beta1.common.amounts import readable
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object
-from tests.builders import a_priced_profile, a_profile, a_shoot, a_worker
+from tests.helpers.objects.builders import a_priced_profile, a_profile, a_shoot, a_worker
 
 
 def stored(profile: Object) -> Record:

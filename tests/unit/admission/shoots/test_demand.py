@@ -1,5 +1,5 @@
 from admission.shoots.prices.demand import forbidden_machine_types, is_reduction, same_demand
-from tests.admission_examples import a_worker, shoot_with
+from tests.helpers.objects.admission_examples import a_worker, shoot_with
 
 
 def test_demand_is_the_same_whatever_else_of_a_worker_changes() -> None:

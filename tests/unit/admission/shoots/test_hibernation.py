@@ -9,8 +9,8 @@ from admission.shoots.kind import SHOOT_KIND, repriced_header
 from apis.meta.storage.record import Record
 from apis.meta.values import Object
 from quotaapi.cli.verify import stored_objects
-from tests.builders import a_binding, a_priced_profile, a_quota, a_shoot
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_shoot
 
 
 def history(steps: str) -> tuple[QuotaSimulator, list[Record]]:

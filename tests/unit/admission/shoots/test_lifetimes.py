@@ -6,7 +6,7 @@ import pytest
 from admission.quota.model.views import QuotaLifetime, lifetime_of
 from admission.shoots.lifetimes import ExpirationDecision, on_create, on_update
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
-from tests.admission_examples import a_quota
+from tests.helpers.objects.admission_examples import a_quota
 
 CREATED = datetime(2019, 4, 1, 12, tzinfo=UTC)
 LATEST = "2019-04-15T12:00:00Z"

@@ -8,7 +8,7 @@ from admission.shoots.prices.charges import ResourceUsage, ShootUsage
 from admission.shoots.prices.demand import demand_of
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
-from tests.admission_examples import a_range, a_worker, shoot_with
+from tests.helpers.objects.admission_examples import a_range, a_worker, shoot_with
 
 NOTHING = ResourceUsage({}, {})
 

@@ -7,7 +7,7 @@ import pytest
 from admission.shoots.limit_ranges.defaults import fill_in
 from admission.shoots.limit_ranges.limit_ranges import LimitRange, parse_limit_range
 from apis.meta.values import Object
-from tests.admission_examples import a_range, a_worker, shoot_with
+from tests.helpers.objects.admission_examples import a_range, a_worker, shoot_with
 
 
 def ranges(*objects: Object) -> list[LimitRange]:

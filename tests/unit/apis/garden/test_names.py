@@ -10,7 +10,7 @@ import pytest
 
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP
-from tests.unit.apis.garden.names_in_other_apis import ADD_ONS, BUILT_IN, GARDENER, KUBE_BIND, Kind
+from tests.helpers.objects.names_in_other_apis import ADD_ONS, BUILT_IN, GARDENER, KUBE_BIND, Kind
 
 Published = tuple[Kind, str]
 """A kind, and the singular that discovery publishes."""

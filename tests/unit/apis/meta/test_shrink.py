@@ -8,7 +8,7 @@ import pytest
 from apis.meta.encoding import codec
 from apis.meta.storage.record import encode_body
 from apis.meta.values import Object
-from tests.builders import a_shoot
+from tests.helpers.objects.builders import a_shoot
 
 
 @pytest.fixture(autouse=True)

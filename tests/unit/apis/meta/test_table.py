@@ -10,8 +10,8 @@ from apis.meta import table
 from apis.meta.columns import AGE
 from apis.meta.storage.record import NO_HEADER, Header
 from apis.meta.values import Object
-from tests.builders import a_quota, an_object
 from tests.conformance.api import transcript
+from tests.helpers.objects.builders import a_quota, an_object
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 

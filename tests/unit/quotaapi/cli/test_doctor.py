@@ -31,8 +31,8 @@ from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.meter.cluster import hub
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
-from tests.builders import a_meter, a_metered_cluster, a_quota, an_entry
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_meter, a_metered_cluster, a_quota, an_entry
 
 LABEL = {"quota.garden.sapcloud.io/metered": "true"}
 METERED: Object = {"namespaceSelector": {"matchLabels": LABEL}}

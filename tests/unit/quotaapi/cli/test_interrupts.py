@@ -5,7 +5,7 @@ import socket
 import subprocess
 import sys
 
-from tests.harness.server import ROOT
+from tests.helpers.server.process import ROOT
 
 INTERRUPTED_IMPORT = """
 import signal, sys

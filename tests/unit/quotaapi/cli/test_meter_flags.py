@@ -4,7 +4,7 @@ import pytest
 
 from apis.garden.v1beta1.metering.meter_status import MAX_EXCLUDED
 from quotaapi.cli.meter.flags import parse
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 EXAMPLE_URL = "https://meter.example.com:8443"
 

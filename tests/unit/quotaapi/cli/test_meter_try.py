@@ -8,9 +8,9 @@ import pytest
 from apis.meta.encoding.codec import encode_yaml
 from apis.meta.values import Object
 from quotaapi.cli.meter import command
-from tests.builders import a_core, a_meter
-from tests.documented import example
-from tests.facts import mentions
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_core, a_meter
 
 Try = Callable[..., tuple[int, str]]
 GUIDE = "docs/tasks/writing-meters.md"

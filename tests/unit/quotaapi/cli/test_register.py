@@ -18,8 +18,8 @@ from quotaapi.https.service_certificate import (
     issue_service_certificate,
     unexpired_authorities,
 )
-from tests.facts import mentions
-from tests.frontproxy.pki import Authority
+from tests.helpers.facts import mentions
+from tests.helpers.network.pki import Authority
 
 NOW = datetime(2024, 1, 2, tzinfo=UTC)
 WRITES = {"create", "update", "patch", "delete", "deletecollection", "*"}

@@ -15,8 +15,8 @@ from quotaapi.apiserver.options.config import ConfigError
 from quotaapi.cli.serve.flags import add_serve_flags, config_of, parse
 from quotaapi.quotaserver.config import QuotaConfig
 from storage.etcd.embedded import MAX_TXN_OPERATIONS
-from tests.facts import mentions
-from tests.harness.server import ROOT
+from tests.helpers.facts import mentions
+from tests.helpers.server.process import ROOT
 
 
 def test_without_flags_it_is_a_stand_alone_server_on_loopback() -> None:

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.harness.server import ROOT
+from tests.helpers.server.process import ROOT
 
 SCRIPT = """
 import atexit, importlib, sys

@@ -10,8 +10,8 @@ from apis.meta.errors import StatusError
 from quotaapi.kube.cluster_clock import ClusterClock
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
-from tests.background import run_during_test
-from tests.fakes.clock import Clock
+from tests.helpers.background import run_during_test
+from tests.helpers.fakes.clock import Clock
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 JUMP = 20 * 24 * 3600

@@ -7,9 +7,9 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from quotaapi.kube.controller_loop import Again, ControllerLoop
-from tests.facts import mentions
-from tests.fakes.clock import Clock
-from tests.waiting import idle
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.waiting import idle
 
 NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
 FAILURES = "quotaapi_controller_failures_total"

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 from quotaapi.kube import events as event_recorder
 from quotaapi.kube.events import ClusterEvent
-from tests.fakes.event_sink import EventSink
-from tests.waiting import until
+from tests.helpers.fakes.event_sink import EventSink
+from tests.helpers.waiting import until
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 

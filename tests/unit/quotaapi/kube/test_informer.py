@@ -9,8 +9,8 @@ from apis.meta.values import Object
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
-from tests.background import run_during_test
-from tests.waiting import until
+from tests.helpers.background import run_during_test
+from tests.helpers.waiting import until
 
 
 class Restored:

@@ -4,7 +4,7 @@ import pytest
 
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.proxy import proxy_for
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 
 @pytest.mark.parametrize(

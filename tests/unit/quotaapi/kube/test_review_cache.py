@@ -7,8 +7,8 @@ import pytest
 from apis.meta.errors import StatusError, service_unavailable
 from quotaapi.kube.kube_api import ClusterUnavailable
 from quotaapi.kube.review_cache import MAX_REVIEWS, ReviewCache
-from tests.fakes.clock import Clock
-from tests.status_errors import raises_status
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.status_errors import raises_status
 
 
 class Asked:

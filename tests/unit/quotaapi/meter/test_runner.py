@@ -4,7 +4,7 @@ import pytest
 
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.runner import absence
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 SERVED = {"v1": [{"name": "rayclusters", "kind": "RayCluster", "shortNames": ["ray"]}]}
 

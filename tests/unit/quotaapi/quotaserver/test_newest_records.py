@@ -3,8 +3,8 @@
 from apis.meta.storage.record import Header, encode_body
 from apis.meta.storage.transaction import Put, Transaction
 from quotaapi.quotaserver.lookups import NewestRecords
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, an_object
-from tests.fakes.memory_storage import MemoryStorage, key_of
+from tests.helpers.in_process.memory_storage import MemoryStorage, key_of
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, an_object
 
 
 def newest_of(storage: MemoryStorage) -> NewestRecords:

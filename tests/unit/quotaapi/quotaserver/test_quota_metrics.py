@@ -10,7 +10,7 @@ from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object
 from quotaapi.quotaserver.quota_metrics import quota_metrics
-from tests.builders import a_binding, a_quota, an_object
+from tests.helpers.objects.builders import a_binding, a_quota, an_object
 
 
 class Cached:

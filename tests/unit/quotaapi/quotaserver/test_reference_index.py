@@ -9,7 +9,7 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.quotaserver.lookups import CacheReferenceIndex
 from storage.cache.watch_cache import WatchCache
-from tests.builders import a_binding, a_shoot, an_object
+from tests.helpers.objects.builders import a_binding, a_shoot, an_object
 
 BINDING = object_key("crosssecretbindings", "garden-dev", "binding")
 

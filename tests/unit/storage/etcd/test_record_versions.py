@@ -5,7 +5,7 @@ import pytest
 from apis.meta.storage.record import Header
 from storage.etcd import records
 from storage.interface import UnreadableRecord
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 ID = b"0123456789abcdef"
 

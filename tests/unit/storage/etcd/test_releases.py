@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from storage.etcd.releases import EmbeddedEtcdError, find_binary, loses_writes, parse_version
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 Install = Callable[..., dict[str, str]]
 

@@ -13,9 +13,9 @@ from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, QUOTA, parent_of
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.builders import a_quota, a_request
-from tests.facts import mentions
-from tests.status_errors import raises_status
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_quota, a_request
+from tests.helpers.status_errors import raises_status
 
 
 def a_department_quota(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Object:

@@ -14,10 +14,10 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
-from tests.admission_examples import FakeLookups
-from tests.builders import a_claim
-from tests.fakes.stored_registry import StoredRegistry, a_stored_registry
-from tests.status_errors import raises_status
+from tests.helpers.in_process.stored_registry import StoredRegistry, a_stored_registry
+from tests.helpers.objects.admission_examples import FakeLookups
+from tests.helpers.objects.builders import a_claim
+from tests.helpers.status_errors import raises_status
 
 MAX_OBJECTS = 50
 NAMESPACES = [f"team-{number}" for number in range(10)]

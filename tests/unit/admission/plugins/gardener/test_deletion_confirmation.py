@@ -7,7 +7,7 @@ from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.admission_examples import (
+from tests.helpers.objects.admission_examples import (
     NAMESPACE,
     USER,
     FakeLookups,

@@ -8,9 +8,9 @@ from admission.plugins.gardener.expiration_annotation import ExpirationAnnotatio
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from tests.admission_examples import NOW, FakeLookups, a_quota, creating, shoot_with, updating
-from tests.status_errors import raises_status
-from tests.unit.admission.plugins.helpers import annotations_of, deleting
+from tests.helpers.in_process.plugins import annotations_of, deleting
+from tests.helpers.objects.admission_examples import NOW, FakeLookups, a_quota, creating, shoot_with, updating
+from tests.helpers.status_errors import raises_status
 
 LATEST = "2019-04-15T12:00:00Z"
 INVALID_EXPIRATION = [(f"metadata.annotations[{EXPIRATION}]", "FieldValueInvalid")]

@@ -4,7 +4,9 @@ import pytest
 
 from admission.plugins.gardener.limit_ranger import LimitRanger
 from apis.meta.errors import StatusError
-from tests.admission_examples import (
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.plugins import deleting
+from tests.helpers.objects.admission_examples import (
     FakeLookups,
     a_range,
     a_worker,
@@ -13,9 +15,7 @@ from tests.admission_examples import (
     shoot_with,
     updating,
 )
-from tests.facts import mentions
-from tests.status_errors import raises_status
-from tests.unit.admission.plugins.helpers import deleting
+from tests.helpers.status_errors import raises_status
 
 UNKNOWN_MACHINE_TYPE = [("spec.cloud.aws.workers[0].machineType", "FieldValueNotSupported")]
 

@@ -9,7 +9,8 @@ from admission.plugins.gardener.reference_manager import ReferenceManager
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError, service_unavailable
 from apis.meta.values import Object
-from tests.admission_examples import (
+from tests.helpers.facts import mentions
+from tests.helpers.objects.admission_examples import (
     NAMESPACE,
     FakeLookups,
     a_binding,
@@ -19,8 +20,7 @@ from tests.admission_examples import (
     shoot_with,
     updating,
 )
-from tests.facts import mentions
-from tests.status_errors import raises_status
+from tests.helpers.status_errors import raises_status
 
 MISSING_SECRET = [("secretRef.name", "FieldValueNotFound")]
 

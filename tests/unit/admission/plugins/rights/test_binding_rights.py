@@ -13,8 +13,8 @@ from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.gardener.secretbindings import CROSS_SECRET_BINDING
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.builders import a_binding
-from tests.status_errors import raises_status
+from tests.helpers.objects.builders import a_binding
+from tests.helpers.status_errors import raises_status
 
 REQUEST = (CROSS_SECRET_BINDING, "garden-dev", "binding", UserInfo("member"))
 

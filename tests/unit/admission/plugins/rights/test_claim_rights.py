@@ -26,9 +26,9 @@ from quotaapi.cli.register.roles import cluster_roles, roles
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims.claim_format import claim_name
-from tests.admission_examples import NAMESPACE, FakeLookups, a_binding
-from tests.builders import a_claim, a_metered_claim
-from tests.status_errors import raises_status
+from tests.helpers.objects.admission_examples import NAMESPACE, FakeLookups, a_binding
+from tests.helpers.objects.builders import a_claim, a_metered_claim
+from tests.helpers.status_errors import raises_status
 
 CLAIMANT = UserInfo("claimant", ())
 OBSERVER = UserInfo("observer", ())

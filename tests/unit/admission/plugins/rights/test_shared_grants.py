@@ -11,8 +11,8 @@ from admission.plugins.rights.shared_grants import SharedGrants
 from admission.quota.model.views import BindingView, QuotaView, quota_view
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.meta.user import UserInfo
-from tests.builders import a_quota, a_request
-from tests.status_errors import raises_status
+from tests.helpers.objects.builders import a_quota, a_request
+from tests.helpers.status_errors import raises_status
 
 
 @dataclass

@@ -15,11 +15,11 @@ from apis.garden.v1beta1.register import QUOTA, SHOOT
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.quotaserver.current_usage import CurrentUsageReader
-from tests.builders import a_binding, a_claim, a_metered_cluster, a_quota, an_entry
-from tests.facts import mentions, numbers_in
-from tests.fakes.meter_states import a_meter_state, state_in
-from tests.fakes.registry_rig import USER
-from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
+from tests.helpers.facts import mentions, numbers_in
+from tests.helpers.fakes.meter_states import a_meter_state, state_in
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import World, a_world
+from tests.helpers.objects.builders import a_binding, a_claim, a_metered_cluster, a_quota, an_entry
 
 REFUSAL_PROMISED = "will be refused"
 RESEARCH = {"department": "research"}

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.metering.meter import METER, RESOURCE_CLAIMS
 from apis.meta.types.quantity import NANOS
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.builders import a_claim, a_meter
+from tests.helpers.objects.builders import a_claim, a_meter
 
 GPU = "requests.nvidia.com/gpu"
 DEVICES = "gpu.nvidia.com.deviceclass.resource.k8s.io/devices"

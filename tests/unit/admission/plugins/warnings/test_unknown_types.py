@@ -9,8 +9,8 @@ from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.builders import a_profile, a_quota, a_shoot, an_object
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_profile, a_quota, a_shoot, an_object
 
 
 class Profiles:

@@ -17,7 +17,7 @@ from apis.meta.errors import StatusError
 from apis.meta.patch.patches import merge
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 ADMINISTRATOR = "administrator"
 DEPARTMENT_ADMIN = "department-admin"

@@ -11,7 +11,7 @@ from admission.policy.cel.compiler import FUNCTIONS, compile_expression
 from admission.policy.cel.datatypes import CompilationError, EvaluationError, type_name
 from admission.policy.cel.evaluation import CostLimitExceeded, Frame
 from admission.policy.cel.macros import MACROS
-from tests.cel_examples import OUTCOMES
+from tests.helpers.objects.cel_examples import OUTCOMES
 
 
 def evaluate(text: str) -> object:

@@ -8,9 +8,9 @@ from itertools import count
 import pytest
 
 from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict
-from tests.fakes.memory_backend import MemoryBackend
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.in_process.replica import Replica, replica
 from tests.unit.admission.quota.batching.test_write_rate import VirtualLoop, now
-from tests.unit.admission.quota.replica import Replica, replica
 from tests.unit.admission.quota.test_evaluator import nth_shoot, prepare
 
 SLOWEST_COMMIT = 1.4

@@ -8,10 +8,10 @@ from typing import Any
 from admission.quota.batching.write_rate import LEDGER_BURST_BYTES, LEDGER_BYTES_PER_SECOND
 from admission.quota.model.selection import MAX_CHILD_QUOTAS
 from apis.meta.storage.transaction import Committed
-from tests.builders import a_claim
-from tests.fakes.leader_replica import leader_replica
+from tests.helpers.in_process.leader_replica import leader_replica
+from tests.helpers.in_process.selecting_leader import BLUE, RED, Platform
+from tests.helpers.objects.builders import a_claim
 from tests.unit.admission.quota.ledgers.test_child_size import names
-from tests.unit.quotaapi.controllers.selecting_leader import BLUE, RED, Platform
 
 CLAIMS_PER_SECOND = 150
 

@@ -13,8 +13,8 @@ from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from apis.meta.storage.bases import without_base
 from apis.meta.values import Object
-from tests.builders import a_claim, a_quota, a_request
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_claim, a_quota, a_request
 from tests.unit.admission.plugins.bounds.test_child_quotas import Department
 
 ETCD_REQUEST_BYTES = 1536 * 1024

@@ -15,12 +15,12 @@ from apis.garden.v1beta1.quotas.refusal_causes import TooFastForBudget, refusal_
 from apis.meta.types.quantity import NANOS, nano_hours_of
 from apis.meta.types.units import Nanos, spent_during
 from apis.meta.values import Object
-from tests.builders import a_binding, a_claim, a_quota
-from tests.facts import mentions
-from tests.fakes.leader_replica import QUOTA, USAGE
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.prepared import faults
-from tests.status_errors import raises_status, shortages
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.leader_replica import QUOTA, USAGE
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.objects.prepared import faults
+from tests.helpers.status_errors import raises_status, shortages
 from tests.unit.admission.quota.model.test_spending import budgeted, cpus, resync, spending_in
 
 usages = st.dictionaries(st.sampled_from("abc"), st.integers(1, 5))

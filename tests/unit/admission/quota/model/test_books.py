@@ -16,8 +16,8 @@ from apis.meta.storage.keys import UNCACHED
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from tests.builders import a_binding, a_claim, a_quota
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
 
 NOON = millis_of(datetime(2028, 2, 27, 12, tzinfo=UTC))
 NAMESPACE = "garden-dev"

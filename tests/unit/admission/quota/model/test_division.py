@@ -7,7 +7,7 @@ from apis.garden.storage_keys import object_key, split_object_key
 from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN
 from apis.meta.storage.record import NO_HEADER, Record, encode_body
 from apis.meta.values import Object
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 RESEARCH = {"department": "research"}
 SALES = {"department": "sales"}

@@ -26,8 +26,8 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import NanoMillis, Nanos
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_claim, a_priced_profile, a_shoot
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_shoot
 
 NAMESPACE = "garden-dev"
 LEDGER = namespace_ledger_key(NAMESPACE)

@@ -13,8 +13,8 @@ from apis.garden.storage_keys import object_key
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from tests import builders
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects import builders
 
 SECRET = object_key("quotas", "garden-trial", "secret")
 PER_NAMESPACE = object_key("quotas", "garden-trial", "project")

@@ -20,10 +20,10 @@ from apis.meta.types.quantity import NANOS, nano_hours_of
 from apis.meta.types.units import NanoHours, Nanos, spent_during, to_nano_millis
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_claim, a_quota
-from tests.fakes.leader_replica import QUOTA, USAGE
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import raises_status, shortages
+from tests.helpers.in_process.leader_replica import QUOTA, USAGE
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.status_errors import raises_status, shortages
 
 CPU_HOUR = spent_during(NANOS, HOUR)
 NOON = millis_of(datetime(2028, 2, 27, 12, tzinfo=UTC))

@@ -10,7 +10,7 @@ from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.values import Object
-from tests.builders import a_binding, a_quota
+from tests.helpers.objects.builders import a_binding, a_quota
 
 
 def record_of(plural: str, obj: Object, mod_revision: int) -> Record:

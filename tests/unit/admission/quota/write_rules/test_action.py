@@ -11,8 +11,8 @@ from admission.quota.write_rules.change import ObjectChange
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_claim, a_quota
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
 
 
 def team_quota(name: str, cpus: str, action: str, parent: str | None = None) -> Object:

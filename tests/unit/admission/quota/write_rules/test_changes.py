@@ -5,12 +5,9 @@ import pytest
 from admission.quota.model.views import QuotaLifetime
 from admission.shoots.lifetimes import LIFETIMES
 from apis.meta.values import Object
-from tests import builders
-from tests.builders import a_shoot
-from tests.facts import mentions
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import exceeded_limits, raises_status
-from tests.unit.admission.quota.two_quotas import (
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.two_quotas import (
     LEDGER,
     MACHINE_TYPE,
     NAMESPACE_USAGE,
@@ -19,6 +16,9 @@ from tests.unit.admission.quota.two_quotas import (
     SECRET_USAGE,
     with_two_quotas,
 )
+from tests.helpers.objects import builders
+from tests.helpers.objects.builders import a_shoot
+from tests.helpers.status_errors import exceeded_limits, raises_status
 
 OVER_NAMESPACE_LIMIT = [("garden-trial/project[cpu]", "QuotaExceeded")]
 DEARER = {**builders.MACHINES, "small": {"cpu": "10", "gpu": "0", "memory": "8Gi"}}

@@ -6,9 +6,9 @@ import pytest
 
 from admission.quota.write_rules.claim_bound import too_many_claims
 from apis.meta.errors import StatusError
-from tests.builders import a_claim, a_quota
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.prices import nanos
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.objects.prices import nanos
 
 
 def fill(simulator: QuotaSimulator) -> int:

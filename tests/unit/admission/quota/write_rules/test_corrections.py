@@ -13,8 +13,8 @@ from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.errors import StatusError
 from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
-from tests.builders import a_claim, a_correction, a_quota
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_claim, a_correction, a_quota
 
 NAMESPACE = "garden-dev"
 

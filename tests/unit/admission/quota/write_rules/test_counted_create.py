@@ -11,10 +11,10 @@ from apis.garden.v1beta1.register import SHOOT
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Committed
 from quotaapi.quotaserver.lookups import NewestRecords
-from tests.admission_configurations import SHOOT_COUNT, a_resource_quota
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.memory_backend import MemoryBackend
-from tests.unit.admission.quota.replica import Replica, replica
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.in_process.replica import Replica, replica
+from tests.helpers.objects.admission_configurations import SHOOT_COUNT, a_resource_quota
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 
 
 class EveryKind:

@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
-from tests import builders
-from tests.fakes.clock import Clock
-from tests.fakes.memory_backend import MemoryBackend
-from tests.status_errors import raises_status
-from tests.unit.admission.quota.replica import replica
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.in_process.replica import replica
+from tests.helpers.objects import builders
+from tests.helpers.status_errors import raises_status
 
 QUOTA = "garden.sapcloud.io/quotas/garden-trial/quota"
 

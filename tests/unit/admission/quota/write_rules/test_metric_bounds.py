@@ -5,9 +5,9 @@ import pytest
 from admission.quota.write_rules.metric_bounds import MAX_PER_NAMESPACE, MAX_PER_QUOTA
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.values import Object
-from tests.builders import a_binding, a_claim, a_quota
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import raises_status
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.status_errors import raises_status
 
 
 @pytest.fixture

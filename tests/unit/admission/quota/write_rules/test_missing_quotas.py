@@ -12,9 +12,9 @@ from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import raises_status
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.status_errors import raises_status
 
 LATE = "garden.sapcloud.io/quotas/garden-trial/late"
 

@@ -8,9 +8,9 @@ from admission.quota.write_rules.charge_path import UnresolvedError
 from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, QUOTA
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from tests.builders import a_quota
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import raises_status
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.status_errors import raises_status
 
 
 def quota(name: str, parent: str | None = None, scope: str = "shared") -> Object:

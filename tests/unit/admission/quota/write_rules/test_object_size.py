@@ -7,7 +7,7 @@ from admission.interface import ObjectWrite
 from admission.quota.write_rules.change import check_size
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TooLarge
-from tests.admission_examples import creating, removing, shoot_with, updating
+from tests.helpers.objects.admission_examples import creating, removing, shoot_with, updating
 
 MAX = 1600
 SHOOT = shoot_with()

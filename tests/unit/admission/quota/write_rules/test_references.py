@@ -5,17 +5,17 @@ import pytest
 from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
-from tests import builders
-from tests.builders import a_shoot
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import exceeded_limits, raises_status
-from tests.unit.admission.quota.two_quotas import (
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.two_quotas import (
     MACHINE_TYPE,
     PER_NAMESPACE,
     SECRET,
     SECRET_USAGE,
     with_two_quotas,
 )
+from tests.helpers.objects import builders
+from tests.helpers.objects.builders import a_shoot
+from tests.helpers.status_errors import exceeded_limits, raises_status
 
 
 @pytest.fixture

@@ -8,10 +8,10 @@ from admission.quota.write_rules.change import ObjectChange
 from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE, INCREASE
 from apis.garden.v1beta1.quotas.quota_warnings import quota_warnings
 from apis.meta.values import Object
-from tests.builders import a_claim, a_quota
-from tests.facts import mentions
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import raises_status
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.status_errors import raises_status
 
 SPENT = [("garden-trial/team[cpu]", "BudgetSpent")]
 

@@ -11,9 +11,9 @@ from admission.quota.recount import Recount
 from admission.quota.write_rules.repair_change import LedgerRepair
 from apis.garden.storage_keys import object_key
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_quota, a_request
-from tests.fakes.quota_simulator import QuotaSimulator
-from tests.status_errors import raises_status
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_quota, a_request
+from tests.helpers.status_errors import raises_status
 
 TEAM = object_key("quotas", "garden-trial", "team")
 

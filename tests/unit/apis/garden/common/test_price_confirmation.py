@@ -5,7 +5,7 @@ import pytest
 from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.values import Object
-from tests.builders import a_meter, a_priced_profile
+from tests.helpers.objects.builders import a_meter, a_priced_profile
 
 
 def price(per_hour: object, metric: str = "requests.cpu", per: str = "", **labels: str) -> Object:

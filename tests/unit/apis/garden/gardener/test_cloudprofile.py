@@ -6,9 +6,9 @@ import pytest
 
 from apis.garden.v1beta1.register import CLOUD_PROFILE
 from apis.meta.storage.record import NO_HEADER
-from tests.builders import a_profile, an_object
-from tests.facts import mentions
-from tests.prepared import faults, settle
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_profile, an_object
+from tests.helpers.objects.prepared import faults, settle
 
 
 def profile_with(provider: str = "aws", **constraints: Any) -> dict[str, Any]:

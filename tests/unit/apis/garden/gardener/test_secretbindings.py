@@ -6,9 +6,9 @@ from apis.garden.v1beta1.gardener.secretbindings import quotas_of, secret_of
 from apis.garden.v1beta1.register import BY_KIND, CROSS_SECRET_BINDING
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
-from tests.builders import a_binding, an_object
-from tests.facts import mentions
-from tests.prepared import faults, settle
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, an_object
+from tests.helpers.objects.prepared import faults, settle
 
 KINDS = ("PrivateSecretBinding", "CrossSecretBinding", "SecretBinding")
 

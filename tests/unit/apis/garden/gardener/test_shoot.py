@@ -10,9 +10,9 @@ from apis.garden.v1beta1.gardener.workers import PROVIDERS, provider_of, workers
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from tests.builders import a_shoot, a_worker
-from tests.facts import mentions
-from tests.prepared import faults, settle
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_shoot, a_worker
+from tests.helpers.objects.prepared import faults, settle
 
 
 def with_cloud(**changes: Any) -> Object:

@@ -7,9 +7,9 @@ import pytest
 from apis.garden.v1beta1.register import SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
-from tests.builders import an_object
-from tests.facts import mentions
-from tests.prepared import faults
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import an_object
+from tests.helpers.objects.prepared import faults
 
 
 def limits(*items: Any, **spec: Any) -> Object:

@@ -7,9 +7,9 @@ from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, meter_st
 from apis.garden.v1beta1.metering.meter import METER, count_metric
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
-from tests.builders import a_meter, a_metered_claim, a_metered_cluster, an_entry, an_object
-from tests.facts import mentions
-from tests.prepared import faults, settle
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_meter, a_metered_claim, a_metered_cluster, an_entry, an_object
+from tests.helpers.objects.prepared import faults, settle
 
 OPT_IN = {"matchLabels": {"metered": "true"}}
 LONGEST = f"{'r' * 63}.{'g' * 63}.{'h' * 63}.{'i' * 61}"

@@ -6,9 +6,9 @@ import pytest
 
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.values import Object
-from tests.builders import a_quota
-from tests.facts import mentions
-from tests.prepared import faults, settle
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.objects.prepared import faults, settle
 
 
 def with_budget(metrics: object, **more: Any) -> Object:

@@ -10,7 +10,7 @@ from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import NanoHours
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 
 @pytest.mark.parametrize(

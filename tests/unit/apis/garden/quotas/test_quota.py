@@ -9,9 +9,9 @@ from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.values import Object
-from tests.builders import a_quota, an_object
-from tests.facts import mentions
-from tests.prepared import faults, settle
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_quota, an_object
+from tests.helpers.objects.prepared import faults, settle
 
 
 def with_spec(**changes: Any) -> Object:

@@ -4,7 +4,7 @@ import pytest
 
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta.values import Object
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 PATH = "spec.namespaceSelector"
 

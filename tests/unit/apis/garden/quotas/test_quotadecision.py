@@ -7,8 +7,8 @@ import pytest
 from apis.garden.v1beta1.quotas.quotadecision import DECISION, check, status_of
 from apis.meta.field_errors import ErrorType
 from apis.meta.values import Object
-from tests.builders import a_request
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_request
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 REQUEST = a_request(metrics={"gpus": "4", "cpu": "8"}, days=14, until="2026-06-01T00:00:00Z")

@@ -4,8 +4,8 @@ import pytest
 
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.meta.field_errors import ErrorType
-from tests.builders import a_request
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_request
 
 
 @pytest.mark.parametrize("metrics", [{}, {"cpu": "0"}, {"cpu": "0", "memory": "0Gi"}])

@@ -3,7 +3,7 @@ import pytest
 
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import MAX_DEPTH, DecodeError, decode_json
-from tests.pace import times_longer
+from tests.helpers.pace import times_longer
 
 
 def refusal(data: bytes) -> str:

@@ -3,7 +3,7 @@ from typing import Any
 import pytest
 
 from apis.meta.encoding.codec import MAX_DEPTH, DecodeError, decode_yaml, encode_yaml
-from tests.pace import times_longer
+from tests.helpers.pace import times_longer
 
 
 def refusal(data: bytes) -> str:

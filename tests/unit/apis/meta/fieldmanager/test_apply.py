@@ -8,7 +8,7 @@ from apis.meta.errors import StatusError
 from apis.meta.fieldmanager.apply import LAST_APPLIED, Applied, Applier, Apply
 from apis.meta.fieldmanager.managed_fields_updater import BEFORE_APPLY, ManagedFieldsUpdater
 from apis.meta.values import Object
-from tests.builders import API_VERSION, a_quota, a_shoot, a_worker
+from tests.helpers.objects.builders import API_VERSION, a_quota, a_shoot, a_worker
 
 NOW = "2024-01-01T00:00:00Z"
 QUOTAS = ManagedFieldsUpdater(QUOTA)

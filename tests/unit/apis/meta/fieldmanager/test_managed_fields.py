@@ -14,7 +14,7 @@ from apis.meta.fieldmanager.managed_fields import (
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater, keep_times
 from apis.meta.schema.structural import ABSENT
 from apis.meta.values import Object
-from tests.builders import a_quota, a_shoot, a_worker
+from tests.helpers.objects.builders import a_quota, a_shoot, a_worker
 
 T0 = "2024-01-01T00:00:00Z"
 T1 = "2024-01-01T00:00:01Z"

@@ -14,7 +14,7 @@ from apis.meta.patch.patches import (
     parse_json_patch,
     parse_merge_patch,
 )
-from tests.pace import times_longer
+from tests.helpers.pace import times_longer
 
 OBJECT: dict[str, Any] = {
     "metadata": {"name": "a", "labels": {"a": "1"}},

@@ -7,7 +7,7 @@ from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
 from apis.meta.values import Object
-from tests.builders import a_quota, a_shoot, a_worker
+from tests.helpers.objects.builders import a_quota, a_shoot, a_worker
 
 
 def patched(obj: Object, changes: Any) -> Object:

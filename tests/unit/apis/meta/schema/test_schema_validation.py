@@ -21,8 +21,8 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
-from tests.builders import a_quota
 from tests.conformance.api import transcript
+from tests.helpers.objects.builders import a_quota
 
 
 def causes(node: SchemaNode, value: object) -> list[tuple[str, str, str]]:

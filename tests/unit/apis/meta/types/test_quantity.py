@@ -8,7 +8,7 @@ from apis.meta.types.quantity import (
     nanos_of,
     text_of,
 )
-from tests.pace import times_longer
+from tests.helpers.pace import times_longer
 
 
 @pytest.mark.parametrize(

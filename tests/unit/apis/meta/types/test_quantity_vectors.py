@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from apis.meta.types.quantity import NANOS, Quantity, text_of
-from tests.conformance.vectors import load_vectors
+from tests.helpers.objects.apimachinery_vectors import load_vectors
 
 Vectors = dict[str, list[dict[str, Any]]]
 

@@ -6,7 +6,7 @@ from typing import Any, Protocol
 import pytest
 
 from apis.meta.types.selectors import FieldSelector, LabelSelector
-from tests.conformance.vectors import load_vectors
+from tests.helpers.objects.apimachinery_vectors import load_vectors
 
 
 class Selector(Protocol):

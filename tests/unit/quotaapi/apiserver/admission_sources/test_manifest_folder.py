@@ -16,8 +16,8 @@ from quotaapi.apiserver.admission_sources.manifest_folder import (
     ManifestSource,
 )
 from quotaapi.apiserver.admission_sources.manifests import CONFIG_MAP
-from tests.admission_configurations import a_config_map, a_policy, an_object
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.objects.admission_configurations import a_config_map, a_policy, an_object
 
 
 def write(folder: Path, **files) -> None:

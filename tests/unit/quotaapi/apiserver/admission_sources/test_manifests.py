@@ -20,7 +20,8 @@ from quotaapi.apiserver.admission_sources.manifests import (
     Manifests,
     parse_manifests,
 )
-from tests.admission_configurations import (
+from tests.helpers.facts import mentions
+from tests.helpers.objects.admission_configurations import (
     a_config_map,
     a_policy,
     a_policy_binding,
@@ -28,8 +29,7 @@ from tests.admission_configurations import (
     a_webhook_configuration,
     an_object,
 )
-from tests.builders import a_profile
-from tests.facts import mentions
+from tests.helpers.objects.builders import a_profile
 
 LIMIT = {"apiVersion": "example.com/v1", "kind": "Limit"}
 NO_VALUES = {"matchExpressions": [{"key": "a", "operator": "In"}]}

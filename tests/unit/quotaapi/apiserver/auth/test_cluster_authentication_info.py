@@ -4,7 +4,7 @@ import pytest
 
 from quotaapi.apiserver.auth.cluster_authentication_info import NO_AUTHORITIES, parse
 from quotaapi.apiserver.auth.request_header import RequestHeaders
-from tests.frontproxy.pki import Authority
+from tests.helpers.network.pki import Authority
 
 
 def test_the_configmap_has_authorities_allowed_names_and_headers(tmp_path) -> None:

@@ -24,7 +24,7 @@ from quotaapi.apiserver.endpoints.request.request_info import parse
 from quotaapi.kube.availability import KubeApiserverHealth, MonitoredKubeApi
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import ClusterUnavailable, KubeResponse
-from tests.fakes.clock import Clock
+from tests.helpers.fakes.clock import Clock
 
 ALICE = UserInfo("alice", ("dev",))
 

@@ -12,7 +12,7 @@ from quotaapi.apiserver.certificates.authorities import (
     ServerCertificate,
     UntrustedCertificate,
 )
-from tests.openssl import openssl, sign_as_version_1
+from tests.helpers.network.openssl import openssl, sign_as_version_1
 
 AUTHORITY = "basicConstraints=critical,CA:TRUE"
 P_256 = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")

@@ -12,7 +12,7 @@ from quotaapi.apiserver.certificates.dynamic_certificates import (
     DynamicServingCertificate,
 )
 from quotaapi.apiserver.composition.secure_serving import SecureServing
-from tests.frontproxy.pki import Authority, Pair
+from tests.helpers.network.pki import Authority, Pair
 from tests.unit.quotaapi.apiserver.certificates.test_handshakes import connect
 
 

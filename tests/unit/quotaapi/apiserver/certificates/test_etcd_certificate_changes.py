@@ -8,8 +8,8 @@ import pytest
 
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicEtcdCertificate
 from quotaapi.apiserver.options.config import Config
-from tests.facts import mentions
-from tests.frontproxy.pki import Authority, Pair
+from tests.helpers.facts import mentions
+from tests.helpers.network.pki import Authority, Pair
 
 
 class Etcd:

@@ -13,7 +13,7 @@ from quotaapi.apiserver.auth.interface import PeerIdentity
 from quotaapi.apiserver.auth.peer_certificates import PeerVerifier
 from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicServingCertificate
-from tests.frontproxy.pki import Authority, Pair
+from tests.helpers.network.pki import Authority, Pair
 
 
 @pytest.fixture

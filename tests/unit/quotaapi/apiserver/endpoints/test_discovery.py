@@ -6,7 +6,7 @@ from apis.garden.v1beta1.register import API_GROUP, BY_PLURAL
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.documents import aggregated_discovery, discovery
-from tests.unit.quotaapi.apiserver.endpoints.exchanges import body, get
+from tests.helpers.in_process.exchanges import body, get
 
 V2 = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 BETA = "application/json;g=apidiscovery.k8s.io;v=v2beta1;as=APIGroupDiscoveryList"

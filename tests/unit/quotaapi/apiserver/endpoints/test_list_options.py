@@ -6,7 +6,7 @@ from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import MAX_ERRORS
 from quotaapi.apiserver.endpoints.request.list_options import list_query, watch_query
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 
 def refusal_of(call, text: str) -> StatusError:

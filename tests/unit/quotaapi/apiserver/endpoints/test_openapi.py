@@ -9,7 +9,7 @@ from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from apis.meta.openapi import gnostic
 from quotaapi.apiserver.endpoints.documents import openapi
-from tests.unit.quotaapi.apiserver.endpoints.exchanges import body, get
+from tests.helpers.in_process.exchanges import body, get
 
 V3 = "/openapi/v3/apis/garden.sapcloud.io/v1beta1"
 V3_PROTOBUF = "application/com.github.proto-openapi.spec.v3@v1.0+protobuf"

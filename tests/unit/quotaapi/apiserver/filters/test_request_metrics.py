@@ -12,7 +12,7 @@ from apis.meta.api_group import ApiGroup
 from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics, with_request_metrics
-from tests.fakes.clock import Clock
+from tests.helpers.fakes.clock import Clock
 
 QUOTAS = "/apis/garden.sapcloud.io/v1beta1/namespaces/ns/quotas"
 GROUP = ("garden.sapcloud.io", "v1beta1")

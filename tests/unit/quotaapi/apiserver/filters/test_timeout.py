@@ -10,7 +10,7 @@ from aiohttp import web
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.filters.timeout import with_timeout
-from tests.fakes.clock import Clock
+from tests.helpers.fakes.clock import Clock
 
 
 async def slow(exchange: Exchange) -> web.StreamResponse:

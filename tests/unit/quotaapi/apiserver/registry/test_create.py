@@ -4,9 +4,9 @@ from admission.attributes import Attributes, CreateAttributes
 from apis.garden.v1beta1.register import CLOUD_PROFILE
 from apis.meta.encoding.codec import decode_json
 from quotaapi.apiserver.registry.metadata import new_uid
-from tests.builders import a_profile
-from tests.fakes.registry_rig import NAMESPACE, NOW_TEXT, Rig
-from tests.unit.quotaapi.apiserver.registry.creating import quota
+from tests.helpers.in_process.creating import quota
+from tests.helpers.in_process.registry_rig import NAMESPACE, NOW_TEXT, Rig
+from tests.helpers.objects.builders import a_profile
 
 
 async def test_a_new_object_gets_its_system_metadata() -> None:

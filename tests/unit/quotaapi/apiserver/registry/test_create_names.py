@@ -4,8 +4,8 @@ from admission.attributes import Attributes
 from apis.meta.encoding.codec import decode_json
 from apis.meta.storage.transaction import TransactionConflict
 from quotaapi.apiserver.registry.metadata import random_suffix
-from tests.fakes.registry_rig import Rig
-from tests.unit.quotaapi.apiserver.registry.creating import quota, refused
+from tests.helpers.in_process.creating import quota, refused
+from tests.helpers.in_process.registry_rig import Rig
 
 
 async def test_an_existing_name_conflicts() -> None:

@@ -8,8 +8,8 @@ from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.meta.encoding.codec import decode_json
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.registry.request_options import WriteOptions
-from tests.fakes.registry_rig import NAMESPACE, USER, Rig
-from tests.unit.quotaapi.apiserver.registry.creating import quota, refused
+from tests.helpers.in_process.creating import quota, refused
+from tests.helpers.in_process.registry_rig import NAMESPACE, USER, Rig
 
 
 async def test_another_namespace_than_the_paths_is_a_bad_request() -> None:

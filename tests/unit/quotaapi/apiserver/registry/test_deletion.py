@@ -10,8 +10,8 @@ from apis.meta.storage.transaction import Delete
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.deletion import finalizers_after
 from quotaapi.apiserver.registry.request_options import DeleteOptions, Written
-from tests.builders import a_quota
-from tests.fakes.registry_rig import NAMESPACE, NOW_TEXT, USER, Rig, a_query
+from tests.helpers.in_process.registry_rig import NAMESPACE, NOW_TEXT, USER, Rig, a_query
+from tests.helpers.objects.builders import a_quota
 
 
 async def a_rig(*names: str, rig: Rig | None = None, **metadata: object) -> Rig:

@@ -19,9 +19,9 @@ from storage.interface import (
     TooLargeResourceVersion,
     UnreadableRecord,
 )
-from tests.builders import a_quota
-from tests.facts import mentions
-from tests.fakes.registry_rig import NAMESPACE, USER, Rig, a_query, merging
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.registry_rig import NAMESPACE, USER, Rig, a_query, merging
+from tests.helpers.objects.builders import a_quota
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
 from apis.meta.encoding.codec import deep_copy
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from tests.builders import a_profile, a_shoot, a_worker
-from tests.facts import mentions
-from tests.fakes.registry_rig import NAMESPACE, Rig, merging
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
+from tests.helpers.objects.builders import a_profile, a_shoot, a_worker
 
 PATH = "spec.aws.constraints.machineTypes[0].gpus"
 TOLD = f'unknown field "{PATH}" (it is ignored; did you mean "gpu"?)'

@@ -14,8 +14,8 @@ from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.object_validation import applied_null_errors
-from tests.builders import a_quota, an_object
-from tests.fakes.registry_rig import NAMESPACE, Rig
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig
+from tests.helpers.objects.builders import a_quota, an_object
 
 TOLD = "null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited"
 

@@ -13,9 +13,9 @@ from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import LARGE_BYTES, ThreadOffload
 from quotaapi.apiserver.registry.request_options import WriteOptions, Written
-from tests.builders import a_quota
-from tests.fakes.registry_rig import NAMESPACE, USER, Rig, merging
-from tests.waiting import idle
+from tests.helpers.in_process.registry_rig import NAMESPACE, USER, Rig, merging
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.waiting import idle
 
 
 def a_body(obj: Object, size: int) -> Decoded:

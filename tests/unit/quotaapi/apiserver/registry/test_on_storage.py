@@ -10,9 +10,9 @@ from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.registry_rig import USER, a_query, merging
-from tests.fakes.stored_registry import a_registry
+from tests.helpers.in_process.registry_rig import USER, a_query, merging
+from tests.helpers.in_process.stored_registry import a_registry
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 
 WRITE = WriteOptions()
 

@@ -9,8 +9,8 @@ from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions, Written
-from tests.builders import a_quota
-from tests.fakes.registry_rig import NAMESPACE, NOW_TEXT, USER, Rig, merging
+from tests.helpers.in_process.registry_rig import NAMESPACE, NOW_TEXT, USER, Rig, merging
+from tests.helpers.objects.builders import a_quota
 
 READY = {
     "type": "Ready",

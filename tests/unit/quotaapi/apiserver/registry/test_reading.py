@@ -7,8 +7,8 @@ import pytest
 from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.registry.selection import extract, predicate, single_key
-from tests.builders import a_quota
-from tests.fakes.registry_rig import NAMESPACE, Rig, a_query
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, a_query
+from tests.helpers.objects.builders import a_quota
 
 
 async def a_rig() -> Rig:

@@ -10,9 +10,9 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Put
 from apis.meta.values import Object
-from tests.builders import a_shoot
-from tests.facts import numbers_in
-from tests.fakes.registry_rig import NAMESPACE, Rig
+from tests.helpers.facts import numbers_in
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig
+from tests.helpers.objects.builders import a_shoot
 
 PADDED = MAX_CONTENT_BYTES + 1_000
 

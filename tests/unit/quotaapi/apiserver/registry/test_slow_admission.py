@@ -15,10 +15,10 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry import guaranteed_update
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions, Written
 from quotaapi.apiserver.registry.rest import Rest
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.registry_rig import USER, merging
-from tests.fakes.stored_registry import a_registry
-from tests.waiting import idle
+from tests.helpers.in_process.registry_rig import USER, merging
+from tests.helpers.in_process.stored_registry import a_registry
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.waiting import idle
 
 SLOW = UserInfo("slow", ())
 QUOTA = ("garden-trial", "quota")

@@ -5,9 +5,9 @@ import pytest
 from admission.attributes import Attributes, UpdateAttributes
 from apis.garden.v1beta1.register import CLOUD_PROFILE
 from apis.meta.errors import StatusError
-from tests.builders import a_profile
-from tests.fakes.registry_rig import Rig, merging
-from tests.unit.quotaapi.apiserver.registry.updating import a_rig, quota, shown
+from tests.helpers.in_process.registry_rig import Rig, merging
+from tests.helpers.in_process.updating import a_rig, quota, shown
+from tests.helpers.objects.builders import a_profile
 
 
 async def test_an_update_replaces_the_object_and_raises_its_generation() -> None:

@@ -4,8 +4,8 @@ import pytest
 
 from admission.attributes import Attributes
 from apis.meta.errors import StatusError
-from tests.fakes.registry_rig import Rig, merging
-from tests.unit.quotaapi.apiserver.registry.updating import a_rig, quota, shown
+from tests.helpers.in_process.registry_rig import Rig, merging
+from tests.helpers.in_process.updating import a_rig, quota, shown
 
 MODIFIED = (
     'Operation cannot be fulfilled on quotas.garden.sapcloud.io "a": the object has been modified; '

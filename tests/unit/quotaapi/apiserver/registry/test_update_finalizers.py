@@ -4,8 +4,8 @@ import pytest
 
 from admission.attributes import DeleteAttributes
 from apis.meta.errors import StatusError
-from tests.fakes.registry_rig import merging
-from tests.unit.quotaapi.apiserver.registry.updating import a_rig, causes, shown
+from tests.helpers.in_process.registry_rig import merging
+from tests.helpers.in_process.updating import a_rig, causes, shown
 
 
 async def test_a_client_cannot_mark_an_object_as_being_deleted() -> None:

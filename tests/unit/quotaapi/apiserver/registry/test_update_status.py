@@ -3,8 +3,8 @@
 import pytest
 
 from apis.meta.errors import StatusError
-from tests.fakes.registry_rig import merging
-from tests.unit.quotaapi.apiserver.registry.updating import a_rig, causes, shown
+from tests.helpers.in_process.registry_rig import merging
+from tests.helpers.in_process.updating import a_rig, causes, shown
 
 READY = {
     "conditions": [

@@ -4,8 +4,8 @@ import pytest
 
 from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.meta.errors import StatusError
-from tests.fakes.registry_rig import Rig, merging
-from tests.unit.quotaapi.apiserver.registry.updating import a_rig, causes, quota, shown
+from tests.helpers.in_process.registry_rig import Rig, merging
+from tests.helpers.in_process.updating import a_rig, causes, quota, shown
 
 
 @pytest.mark.parametrize("version", [None, "", "0"])

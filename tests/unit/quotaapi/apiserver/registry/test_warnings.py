@@ -8,8 +8,8 @@ from admission.attributes import Attributes
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from tests.builders import a_quota
-from tests.fakes.registry_rig import NAMESPACE, Rig, merging
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
+from tests.helpers.objects.builders import a_quota
 
 
 def of_kind(new: Object, old: Object | None) -> list[str]:

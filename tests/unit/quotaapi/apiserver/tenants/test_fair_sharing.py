@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from quotaapi.apiserver.tenants.fair_sharing import FairQueue, Limit, Pool
-from tests.waiting import idle
+from tests.helpers.waiting import idle
 
 
 @given(st.lists(st.tuples(st.sampled_from("abcdefghij"), st.integers(1, 300))))

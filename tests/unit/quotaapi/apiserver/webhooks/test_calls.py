@@ -28,8 +28,8 @@ from quotaapi.apiserver.webhooks.configured import ConfiguredWebhooks
 from quotaapi.apiserver.webhooks.https_client import MAX_RESPONSE_BYTES, WebhookClient
 from quotaapi.apiserver.webhooks.plugins import MutatingAdmissionWebhook
 from quotaapi.apiserver.webhooks.review import CallError, parse_response
-from tests.builders import a_shoot
-from tests.harness.webhooks import RawResponse, WebhookServer, allow, configuration, mutate, silent
+from tests.helpers.fakes.webhooks import RawResponse, WebhookServer, allow, configuration, mutate, silent
+from tests.helpers.objects.builders import a_shoot
 
 NAME = "a.example.com"
 

@@ -7,8 +7,8 @@ import pytest
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Grant, Record
 from quotaapi.cli.verify.verifier import Verifier
-from tests import builders
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects import builders
 
 USAGE = object_key("quotausages", "garden-dev", "garden-trial.share")
 

@@ -13,8 +13,8 @@ from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_quota, a_shoot, a_worker, an_object
-from tests.facts import mentions, numbers_in
+from tests.helpers.facts import mentions, numbers_in
+from tests.helpers.objects.builders import a_binding, a_quota, a_shoot, a_worker, an_object
 
 BINDING = ("crosssecretbindings", "garden-dev", "binding")
 

@@ -5,8 +5,8 @@ import pytest
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 
 
 @pytest.mark.parametrize(("annotation", "shoots", "reported"), [("true", 0, False), ("true", 1, True), ("", 0, True)])

@@ -13,7 +13,7 @@ from quotaapi.cli.verify import revisions
 from quotaapi.cli.verify.revisions import RevisionRange, Unreadable, verify
 from quotaapi.cli.verify.verifier import Verifier
 from storage.interface import RawEvent
-from tests.fakes.memory_backend import MemoryBackend
+from tests.helpers.fakes.memory_backend import MemoryBackend
 
 REVISIONS = 5
 

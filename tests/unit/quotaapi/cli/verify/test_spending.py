@@ -23,8 +23,8 @@ from apis.meta.encoding.codec import encode
 from apis.meta.storage.record import Record
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
-from tests.builders import a_binding, a_claim, a_quota, an_object
-from tests.fakes.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota, an_object
 
 Records = dict[str, Record]
 Damage = Callable[[Records, Records], object]

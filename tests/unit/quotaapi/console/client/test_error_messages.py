@@ -12,7 +12,7 @@ from quotaapi.console.client.calls import call, path_of
 from quotaapi.console.client.error_messages import Fault, faults
 from quotaapi.kube.errors import KubeError, KubeUnavailable, error_of
 from quotaapi.kube.kube_api import KubeResponse
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 
 async def shown(method: str, status: int, message: str) -> list[Fault]:

@@ -3,9 +3,9 @@
 import pytest
 
 from quotaapi.console.model.grant_effects import increases
-from tests.builders import a_request
-from tests.facts import mentions
-from tests.unit.quotaapi.console.applied import applied, decided
+from tests.helpers.facts import mentions
+from tests.helpers.objects.applied_quotas import applied, decided
+from tests.helpers.objects.builders import a_request
 
 REQUEST = a_request(quota="share")
 SHARE = applied("share", gpu="12/12", days=14)

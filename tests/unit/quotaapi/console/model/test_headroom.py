@@ -4,8 +4,8 @@ from typing import cast
 
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.console.model.headroom import Headroom, grants_of, headroom_by_binding
-from tests.builders import a_binding, a_request
-from tests.unit.quotaapi.console.applied import applied, decided
+from tests.helpers.objects.applied_quotas import applied, decided
+from tests.helpers.objects.builders import a_binding, a_request
 
 SHARE = applied("share", gpu="0/4", cpu="8/20", days=28)
 TOTAL = applied("total", scope="secret", gpus="7/8", cpu="8/100", days=14)

@@ -12,7 +12,7 @@ from quotaapi.console.plugin.why.existing import kept_pods
 from quotaapi.console.plugin.why.manifest import name_of, parse_objects
 from quotaapi.console.plugin.why.needs import Need, Timing, rollout_surge, total_of
 from quotaapi.console.plugin.why.workloads import runs_on
-from tests.builders import a_core
+from tests.helpers.objects.builders import a_core
 
 SIZES = st.integers(0, 9).map(Nanos)
 TAINT = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}

@@ -14,8 +14,8 @@ from quotaapi.console.plugin.expiry import extended
 from quotaapi.console.plugin.requests import Terms, check_names, default_quota
 from quotaapi.console.plugin.words import parse_time
 from quotaapi.console.text.display import time_words
-from tests.facts import mentions
-from tests.unit.quotaapi.console.applied import applied
+from tests.helpers.facts import mentions
+from tests.helpers.objects.applied_quotas import applied
 
 EXPIRES = datetime(2026, 11, 9, 8, tzinfo=UTC)
 LIFETIME = Bound(("lab", "trial"), datetime(2026, 11, 16, 8, tzinfo=UTC), 14)

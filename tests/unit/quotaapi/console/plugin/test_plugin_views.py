@@ -23,8 +23,8 @@ from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota, pri
 from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.top_objects import of_objects
 from quotaapi.console.plugin.view import View
-from tests.builders import a_quota, a_request
-from tests.unit.quotaapi.console.applied import applied, decided
+from tests.helpers.objects.applied_quotas import applied, decided
+from tests.helpers.objects.builders import a_quota, a_request
 
 NOW = datetime(2026, 11, 2, tzinfo=UTC)
 LONG = "a-name-with-hyphens-that-is-as-long-as-the-name-of-a-pod-can-get"

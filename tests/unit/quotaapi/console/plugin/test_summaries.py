@@ -17,8 +17,8 @@ from quotaapi.console.web.models.consequences import consequences
 from quotaapi.console.web.models.form_fields import metric_hints, quota_form, quota_spec
 from quotaapi.console.web.models.paging import excerpt
 from quotaapi.console.web.views.binding_forms import OwnedAccounts
-from tests.builders import a_binding, a_quota
-from tests.facts import mentions
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_quota
 
 SHARE = cast("RawQuota", a_quota(scope="project", metrics={"cpu": "20"}, days=14))
 AMOUNTS = st.from_regex(r"[0-9]{1,7}(\.[0-9])?(k|G|Mi|Gi)?", fullmatch=True).map(canonical_quantity)

@@ -23,11 +23,11 @@ from quotaapi.console.plugin.why.pricing import built_in_usage
 from quotaapi.console.plugin.why.workloads import pod_count, pod_of
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
-from tests.builders import a_claim, a_core, a_quota
-from tests.fakes.clock import Clock
-from tests.fakes.registry_rig import USER
-from tests.fakes.stored_registry import a_stored_registry
-from tests.unit.quotaapi.console.applied import applied
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.stored_registry import a_stored_registry
+from tests.helpers.objects.applied_quotas import applied
+from tests.helpers.objects.builders import a_claim, a_core, a_quota
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 GATED = {"schedulingGates": [{"name": "example.com/queue"}]}

@@ -23,7 +23,7 @@ from quotaapi.console.plugin.view import View
 from quotaapi.console.readers.bills import BillQuery, read_bills
 from quotaapi.kube.errors import Forbidden
 from quotaapi.kube.kube_api import KubeResponse
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 NOVEMBER = DayRange.month(date(2026, 11, 1))
 DISK = "example.com/disk"

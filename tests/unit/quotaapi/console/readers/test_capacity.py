@@ -4,7 +4,7 @@ import pytest
 
 from admission.quota.model.usage import decode
 from quotaapi.console.readers.capacity import capacities_of
-from tests.builders import a_meter, a_metered_cluster, an_entry
+from tests.helpers.objects.builders import a_meter, a_metered_cluster, an_entry
 
 GPU = "requests.nvidia.com/gpu"
 NODES = {"nvidia.com/gpu": "8", "cpu": "64", "memory": "256Gi", "pods": "110"}

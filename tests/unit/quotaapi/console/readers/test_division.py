@@ -4,7 +4,7 @@ import pytest
 
 from quotaapi.console.model.usage_values import parse_usage
 from quotaapi.console.readers.division import trees_of
-from tests.builders import a_quota
+from tests.helpers.objects.builders import a_quota
 
 
 @pytest.mark.parametrize(

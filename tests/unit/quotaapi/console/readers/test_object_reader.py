@@ -15,7 +15,7 @@ from quotaapi.console.web.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
-from tests.facts import mentions
+from tests.helpers.facts import mentions
 
 
 class ManyPods:

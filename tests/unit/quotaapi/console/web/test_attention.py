@@ -19,8 +19,8 @@ from quotaapi.console.web.models.attention import (
     shortlist,
     unenforced_items,
 )
-from tests.builders import a_quota
-from tests.unit.quotaapi.console.applied import applied
+from tests.helpers.objects.applied_quotas import applied
+from tests.helpers.objects.builders import a_quota
 
 ITEMS = st.builds(Item, st.sampled_from(Topic), st.sampled_from(Rank), *[st.just("")] * 4)
 

@@ -12,8 +12,8 @@ from apis.meta.types.quantity import NANOS
 from quotaapi.console.model.limits import applied_limits
 from quotaapi.console.readers.refusals import RefusalCount
 from quotaapi.console.web.models.quota_table import QuotaRow, as_tree, quota_table, rounded_in_tree
-from tests.builders import a_quota
-from tests.unit.quotaapi.console.applied import applied
+from tests.helpers.objects.applied_quotas import applied
+from tests.helpers.objects.builders import a_quota
 
 NAMES = st.sampled_from([f"platform/{letter}" for letter in "abcdef"])
 

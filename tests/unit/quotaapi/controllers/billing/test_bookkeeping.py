@@ -35,11 +35,11 @@ from quotaapi.controllers.billing.history_pruning import (
     history_pruning,
 )
 from quotaapi.controllers.quotas.namespace_selection import namespace_selection
-from tests.builders import a_claim, a_correction, a_quota
-from tests.fakes.controllers import reconcile_again, reconcile_all, start
-from tests.fakes.leader_replica import LeaderReplica, leader_replica
-from tests.unit.admission.quota.replica import replica
-from tests.waiting import until
+from tests.helpers.in_process.controllers import reconcile_again, reconcile_all, start
+from tests.helpers.in_process.leader_replica import LeaderReplica, leader_replica
+from tests.helpers.in_process.replica import replica
+from tests.helpers.objects.builders import a_claim, a_correction, a_quota
+from tests.helpers.waiting import until
 
 START = datetime(2026, 1, 25, tzinfo=UTC)
 WRITTEN_DAYS = 10

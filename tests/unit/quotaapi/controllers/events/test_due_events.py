@@ -10,7 +10,7 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.controllers.events.due_events import RECENT, expiration_notice, limit_event, request_event
 from quotaapi.kube.events import ClusterEvent
-from tests.builders import a_quota, a_request, a_shoot
+from tests.helpers.objects.builders import a_quota, a_request, a_shoot
 
 NOW = datetime(2026, 5, 1, 12, 30, tzinfo=UTC)
 SECOND = timedelta(seconds=1)

@@ -18,10 +18,18 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.metering.claim_release import claim_release, cluster_retirement
 from quotaapi.controllers.runtime.context import WriteRunner
 from storage.interface import ListOptions
-from tests.builders import a_binding, a_claim, a_meter, a_metered_claim, a_metered_cluster, a_profile, a_shoot
-from tests.fakes.controllers import context_of, directly, reconcile_all, start
-from tests.fakes.stored_registry import a_registry
-from tests.waiting import until
+from tests.helpers.in_process.controllers import context_of, directly, reconcile_all, start
+from tests.helpers.in_process.stored_registry import a_registry
+from tests.helpers.objects.builders import (
+    a_binding,
+    a_claim,
+    a_meter,
+    a_metered_claim,
+    a_metered_cluster,
+    a_profile,
+    a_shoot,
+)
+from tests.helpers.waiting import until
 
 USER = UserInfo("someone", ())
 

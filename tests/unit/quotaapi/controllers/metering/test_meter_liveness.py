@@ -26,12 +26,12 @@ from quotaapi.controllers.billing.history_pruning import history_pruning
 from quotaapi.controllers.metering.meter_liveness import meter_liveness
 from quotaapi.controllers.metering.meter_summary import meter_summary
 from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore
-from tests.builders import a_binding, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot, an_entry
-from tests.facts import mentions
-from tests.fakes.controllers import reconcile_again, reconcile_all
-from tests.fakes.registry_rig import USER
-from tests.unit.quotaapi.quotaserver.computed.world import START, World, a_world
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.controllers import reconcile_again, reconcile_all
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import START, World, a_world
+from tests.helpers.objects.builders import a_binding, a_meter, a_metered_cluster, a_profile, a_quota, a_shoot, an_entry
+from tests.helpers.waiting import until
 
 EAST = Sender("pods", "east")
 SHOOT = Sender("pods", "dev", "garden-dev")

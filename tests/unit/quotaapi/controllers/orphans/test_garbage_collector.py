@@ -13,11 +13,11 @@ from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOpti
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.controllers.orphans.garbage_collector import garbage_collector
 from storage.interface import Expired
-from tests.builders import API_VERSION, a_profile, a_quota
-from tests.fakes.controllers import context_of
-from tests.fakes.registry_rig import USER, a_query
-from tests.fakes.stored_registry import a_registry
-from tests.waiting import until
+from tests.helpers.in_process.controllers import context_of
+from tests.helpers.in_process.registry_rig import USER, a_query
+from tests.helpers.in_process.stored_registry import a_registry
+from tests.helpers.objects.builders import API_VERSION, a_profile, a_quota
+from tests.helpers.waiting import until
 
 NAMESPACE = "garden-trial"
 

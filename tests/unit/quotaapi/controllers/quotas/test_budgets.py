@@ -17,10 +17,10 @@ from quotaapi.controllers.quotas.resync import recount_and_repair
 from quotaapi.controllers.shoots.budget_deadlines import budget_deadlines
 from quotaapi.controllers.shoots.expiration import shoot_expiration
 from quotaapi.controllers.shoots.lifetime_shortening import lifetime_shortening
-from tests.builders import a_binding, a_claim, a_quota, a_shoot
-from tests.facts import mentions
-from tests.fakes.controllers import reconcile_all
-from tests.fakes.leader_replica import LeaderReplica, leader_replica
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.controllers import reconcile_all
+from tests.helpers.in_process.leader_replica import LeaderReplica, leader_replica
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota, a_shoot
 
 START = datetime(2026, 5, 20, tzinfo=UTC)
 JUNE = 12 * 24

@@ -7,10 +7,10 @@ import pytest
 from apis.garden.v1beta1.register import QUOTA_CLAIM
 from apis.meta.errors import StatusError
 from quotaapi.controllers.quotas.claim_expiration import claim_expiration
-from tests.builders import a_claim
-from tests.fakes.controllers import context_of, reconcile_all, start
-from tests.fakes.registry_rig import NAMESPACE, Rig
-from tests.waiting import until
+from tests.helpers.in_process.controllers import context_of, reconcile_all, start
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig
+from tests.helpers.objects.builders import a_claim
+from tests.helpers.waiting import until
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 PAST = "2026-05-01T11:59:59Z"

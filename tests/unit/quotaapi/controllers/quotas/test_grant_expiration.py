@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 from apis.garden.v1beta1.register import QUOTA_REQUEST
 from apis.meta.values import Object
 from quotaapi.controllers.quotas.grant_expiration import grant_expiration
-from tests.builders import a_request
-from tests.fakes.controllers import context_of, reconcile_all
-from tests.fakes.registry_rig import Rig
+from tests.helpers.in_process.controllers import context_of, reconcile_all
+from tests.helpers.in_process.registry_rig import Rig
+from tests.helpers.objects.builders import a_request
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 PAST = "2026-05-01T12:00:00Z"

@@ -16,11 +16,11 @@ from apis.garden.storage_keys import (
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta import errors
 from apis.meta.storage.transaction import Committed, Transaction
-from tests.builders import a_binding, a_quota, a_request, a_shoot
-from tests.facts import mentions
-from tests.fakes.leader_replica import leader_replica
-from tests.unit.admission.quota.replica import replica
-from tests.unit.quotaapi.controllers.selecting_leader import BLUE, RED, Platform
+from tests.helpers.facts import mentions
+from tests.helpers.in_process.leader_replica import leader_replica
+from tests.helpers.in_process.replica import replica
+from tests.helpers.in_process.selecting_leader import BLUE, RED, Platform
+from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot
 
 
 @pytest_asyncio.fixture

@@ -15,10 +15,10 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.quotas.protection import protection
 from storage.interface import Reader
-from tests.builders import a_binding, a_profile, a_quota, a_shoot
-from tests.fakes.controllers import context_of, directly, reconcile_all, start
-from tests.fakes.stored_registry import a_registry
-from tests.waiting import until
+from tests.helpers.in_process.controllers import context_of, directly, reconcile_all, start
+from tests.helpers.in_process.stored_registry import a_registry
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.waiting import until
 
 USER = UserInfo("someone", ())
 QUOTA = a_quota()

@@ -8,9 +8,9 @@ from apis.garden.v1beta1.register import QUOTA_REQUEST
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.controllers.quotas.request_cleanup import request_cleanup
-from tests.builders import a_request
-from tests.fakes.controllers import context_of, reconcile_all
-from tests.fakes.registry_rig import NAMESPACE, Rig
+from tests.helpers.in_process.controllers import context_of, reconcile_all
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig
+from tests.helpers.objects.builders import a_request
 
 NOW = datetime(2026, 5, 31, 12, tzinfo=UTC)
 LONG_AGO = "2026-05-01T11:59:59Z"

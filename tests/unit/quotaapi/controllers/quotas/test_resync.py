@@ -11,8 +11,7 @@ from apis.meta.storage.transaction import Delete, Put
 from quotaapi.controllers.quotas.resync import recount_and_repair
 from storage.interface import RawPage
 from storage.paging import PAGE_BYTES
-from tests import builders
-from tests.fakes.leader_replica import (
+from tests.helpers.in_process.leader_replica import (
     LEDGER,
     QUOTA,
     REFERENCES,
@@ -20,6 +19,7 @@ from tests.fakes.leader_replica import (
     LeaderReplica,
     leader_replica,
 )
+from tests.helpers.objects import builders
 
 T = TypeVar("T")
 

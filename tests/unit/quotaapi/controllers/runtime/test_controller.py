@@ -5,9 +5,9 @@ import pytest
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta import errors
 from quotaapi.controllers.runtime.controller import Controller
-from tests.fakes.controllers import context_of, start
-from tests.fakes.registry_rig import Rig
-from tests.waiting import until
+from tests.helpers.in_process.controllers import context_of, start
+from tests.helpers.in_process.registry_rig import Rig
+from tests.helpers.waiting import until
 
 
 @pytest.mark.parametrize(

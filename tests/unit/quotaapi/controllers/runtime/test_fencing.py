@@ -11,11 +11,11 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Committed, Put, Transaction
 from apis.meta.values import Object
 from quotaapi.controllers.runtime.leader_election import KEY
-from tests import builders
-from tests.fakes.leader_replica import QUOTA, LeaderReplica, leader_replica
-from tests.fakes.memory_backend import Deaf
-from tests.object_writes import object_write
-from tests.unit.admission.quota.replica import Replica, replica
+from tests.helpers.fakes.memory_backend import Deaf
+from tests.helpers.in_process.leader_replica import QUOTA, LeaderReplica, leader_replica
+from tests.helpers.in_process.replica import Replica, replica
+from tests.helpers.objects import builders
+from tests.helpers.objects.object_writes import object_write
 
 SHOOT = object_key("shoots", "garden-dev", "shoot")
 

@@ -9,7 +9,7 @@ import pytest
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.controllers.runtime.leader_election import KEY, TTL_SECONDS, LeaderElector
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 
 class Lessor:

@@ -20,11 +20,11 @@ from quotaapi.controllers.shoots.shoot_updates import LIFETIME_USER
 from quotaapi.kube import events as event_recorder
 from quotaapi.kube.controller_loop import Again
 from quotaapi.kube.events import FULL_QUEUE_SECONDS, EventRecorder
-from tests.builders import a_shoot
-from tests.fakes.controllers import context_of, reconcile_all, start
-from tests.fakes.event_sink import EventSink
-from tests.fakes.registry_rig import NAMESPACE, Rig
-from tests.waiting import until
+from tests.helpers.fakes.event_sink import EventSink
+from tests.helpers.in_process.controllers import context_of, reconcile_all, start
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig
+from tests.helpers.objects.builders import a_shoot
+from tests.helpers.waiting import until
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 PAST = "2026-05-01T11:59:59Z"

@@ -16,11 +16,11 @@ from apis.meta.storage.transaction import TooLarge
 from apis.meta.values import Object
 from quotaapi.controllers.runtime.context import WriteRunner
 from quotaapi.controllers.shoots.lifetime_shortening import lifetime_shortening
-from tests import builders
-from tests.fakes.blocking_webhook import BlockingWebhook
-from tests.fakes.controllers import directly, reconcile_again, reconcile_all, start
-from tests.fakes.leader_replica import LeaderReplica, leader_replica
-from tests.waiting import until
+from tests.helpers.fakes.blocking_webhook import BlockingWebhook
+from tests.helpers.in_process.controllers import directly, reconcile_again, reconcile_all, start
+from tests.helpers.in_process.leader_replica import LeaderReplica, leader_replica
+from tests.helpers.objects import builders
+from tests.helpers.waiting import until
 
 T = TypeVar("T")
 

@@ -9,11 +9,11 @@ import pytest
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.controllers.shoots.repricing import repricing
-from tests import builders
-from tests.fakes.blocking_webhook import BlockingWebhook
-from tests.fakes.controllers import reconcile_all, start
-from tests.fakes.leader_replica import QUOTA, LeaderReplica, leader_replica
-from tests.waiting import until
+from tests.helpers.fakes.blocking_webhook import BlockingWebhook
+from tests.helpers.in_process.controllers import reconcile_all, start
+from tests.helpers.in_process.leader_replica import QUOTA, LeaderReplica, leader_replica
+from tests.helpers.objects import builders
+from tests.helpers.waiting import until
 
 SHOOT = "garden.sapcloud.io/shoots/garden-dev/shoot"
 DEARER = {**builders.MACHINES, "small": {"cpu": "3", "gpu": "1", "memory": "8Gi"}}

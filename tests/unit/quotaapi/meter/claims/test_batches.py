@@ -11,7 +11,7 @@ from quotaapi.kube.errors import Conflict, KubeUnavailable, error_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.claims import batches
 from quotaapi.meter.claims.batches import Batcher
-from tests.waiting import idle
+from tests.helpers.waiting import idle
 
 LIMIT = 4
 

@@ -14,9 +14,9 @@ from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.cluster import hub
 from quotaapi.meter.service import MeterService
 from quotaapi.meter.settings import MeterSettings
-from tests.builders import a_meter, a_metered_cluster, a_quota, an_entry
-from tests.facts import mentions
-from tests.waiting import until
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_meter, a_metered_cluster, a_quota, an_entry
+from tests.helpers.waiting import until
 
 URL = "https://hub.example.com"
 NEW_SELECTOR = {"matchExpressions": [{"key": "team", "operator": "Resembles", "values": ["a"]}]}

@@ -21,7 +21,7 @@ from quotaapi.meter.installation.endpoints import (
     ServingCertificate,
     listening,
 )
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 HOST = "127.0.0.1"
 REVIEW = b'{"request": {"uid": "1"}}'

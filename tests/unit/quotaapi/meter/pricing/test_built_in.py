@@ -7,9 +7,9 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
-from tests.builders import a_meter
-from tests.facts import mentions
-from tests.prices import cost_of, lookup_in, nanos
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.prices import cost_of, lookup_in, nanos
 
 GOLD = "gold.storageclass.storage.k8s.io/"
 DONGLE = "example.com/dongle"

@@ -13,9 +13,9 @@ from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.values import Object
 from quotaapi.meter.claims.rule import maximum
 from quotaapi.meter.pricing.pricer import Pricer
-from tests.builders import a_meter, a_pod
-from tests.documented import example
-from tests.prices import nanos
+from tests.helpers.documented import example
+from tests.helpers.objects.builders import a_meter, a_pod
+from tests.helpers.objects.prices import nanos
 
 GPU = "requests.nvidia.com/gpu"
 SERVED = {

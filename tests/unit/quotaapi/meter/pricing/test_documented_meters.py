@@ -9,10 +9,10 @@ from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.pod_resources import with_default_requests
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from tests.builders import a_meter
-from tests.documented import example
-from tests.harness.server import ROOT
-from tests.prices import cost_of, nanos
+from tests.helpers.documented import example
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.prices import cost_of, nanos
+from tests.helpers.server.process import ROOT
 
 PAGE = "docs/tasks/writing-meters.md"
 RECIPES = "docs/tasks/meter-recipes.md"

@@ -9,9 +9,9 @@ from admission.meter_pricing.keys import ObjectKey, ReferencedResource
 from admission.meter_pricing.program import Program
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
-from tests.builders import a_meter
-from tests.facts import mentions
-from tests.prices import cost_of, lookup_in, nanos
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.prices import cost_of, lookup_in, nanos
 
 SPEC = {"replicas": 3, "size": "10Gi", "cpu": 0.5, "class": "fast", "pools": {"a": 1, "b": 2}}
 WIDGET = {"metadata": {"namespace": "dev", "name": "w"}, "spec": SPEC}

@@ -7,8 +7,8 @@ from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
-from tests.builders import a_meter, a_pod, a_shoot
-from tests.prices import lookup_in, nanos
+from tests.helpers.objects.builders import a_meter, a_pod, a_shoot
+from tests.helpers.objects.prices import lookup_in, nanos
 
 GPU = "requests.nvidia.com/gpu"
 CLASS = "gpu.nvidia.com"

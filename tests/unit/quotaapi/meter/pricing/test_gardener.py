@@ -4,8 +4,8 @@ import pytest
 
 from admission.meter_pricing.expression import Unpriceable
 from apis.meta.values import Object
-from tests.facts import mentions
-from tests.prices import cost_of, nanos, shipped_meters
+from tests.helpers.facts import mentions
+from tests.helpers.objects.prices import cost_of, nanos, shipped_meters
 
 METER = shipped_meters()["shoots.core.gardener.cloud"]
 SIZE = {"cpu": "2", "gpu": "0", "memory": "5Gi"}

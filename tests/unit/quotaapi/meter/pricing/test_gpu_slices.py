@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from tests.documented import example
-from tests.prices import nanos
+from tests.helpers.documented import example
+from tests.helpers.objects.prices import nanos
 from tests.unit.quotaapi.meter.pricing.test_prices import STARTED, price
 
 GPU = "requests.nvidia.com/gpu"

@@ -6,8 +6,8 @@ from admission.plugins.metering.meter_expressions import unused_prices
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
-from tests.builders import a_meter, a_pod, a_shoot
-from tests.prices import lookup_in, nanos
+from tests.helpers.objects.builders import a_meter, a_pod, a_shoot
+from tests.helpers.objects.prices import lookup_in, nanos
 
 CPU = {"metric": "requests.cpu", "perHour": "2"}
 STARTED = {"startTime": "2030-01-01T00:00:00Z"}

@@ -5,8 +5,8 @@ import pytest
 from apis.meta.values import Object
 from quotaapi.meter.pricing.built_in import LARGE_POD_BYTES
 from quotaapi.meter.pricing.pricer import Pricer
-from tests.builders import a_meter
-from tests.prices import lookup_in, nanos
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.prices import lookup_in, nanos
 from tests.unit.quotaapi.meter.pricing.test_built_in import (
     INFEASIBLE,
     container,

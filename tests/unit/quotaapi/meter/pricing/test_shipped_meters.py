@@ -11,7 +11,7 @@ from apis.garden.v1beta1.metering.meter import group_and_resource
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
-from tests.prices import SHIPPED, cost_of, nanos, shipped_meters
+from tests.helpers.objects.prices import SHIPPED, cost_of, nanos, shipped_meters
 
 METERS = shipped_meters()
 MACHINE_DEPLOYMENTS = METERS["machinedeployments.cluster.x-k8s.io"]

@@ -9,9 +9,9 @@ from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.status import cluster_status
 from quotaapi.meter.status.cluster_status import ClusterStatus
-from tests.background import run_during_test
-from tests.builders import an_entry
-from tests.fakes.clock import Clock
+from tests.helpers.background import run_during_test
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.objects.builders import an_entry
 
 
 async def test_only_a_change_of_readiness_is_always_written_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -16,9 +16,9 @@ from quotaapi.meter.inventory.backlog import Backlog
 from quotaapi.meter.status import reporter
 from quotaapi.meter.status.cluster_status import within_size_limit
 from quotaapi.meter.status.heartbeats import Heartbeats
-from tests.background import run_during_test
-from tests.builders import an_entry
-from tests.fakes.clock import Clock
+from tests.helpers.background import run_during_test
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.objects.builders import an_entry
 
 
 def an_inventory(action: str, backlog: list[Key]) -> Mock:

@@ -9,7 +9,7 @@ from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE
 from quotaapi.kube.errors import error_of
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.webhook.failure_policy import OutageDetector, open_namespaces
-from tests.waiting import until
+from tests.helpers.waiting import until
 
 
 @pytest.fixture

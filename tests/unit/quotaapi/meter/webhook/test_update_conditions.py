@@ -8,8 +8,8 @@ from admission.policy.cel.evaluation import Frame
 from apis.meta.patch.patches import merge
 from quotaapi.meter.pricing.pricer import Pricer
 from quotaapi.meter.webhook.update_conditions import update_condition
-from tests.builders import a_meter
-from tests.update_examples import UPDATES, Update
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.update_examples import UPDATES, Update
 
 GROWN_VOLUME = UPDATES["class"]._replace(patch={"spec": {"resources": {"requests": {"storage": "2Gi"}}}})
 """kube-apiserver accepts this only for a claim that is bound."""

@@ -8,8 +8,8 @@ from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
 from quotaapi.meter.workloads.attribution import FRAMEWORKS, Attribution, attribution_of, owning_pod_key
 from quotaapi.meter.workloads.slow_start import workload_of
-from tests.builders import a_meter
-from tests.harness.server import ROOT
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.server.process import ROOT
 
 
 @pytest.mark.parametrize(

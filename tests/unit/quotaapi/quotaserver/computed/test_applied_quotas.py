@@ -14,10 +14,10 @@ from apis.meta.table import cells
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
-from tests.fakes import registry_rig
-from tests.fakes.registry_rig import NOW, USER
-from tests.fakes.stored_registry import a_registry
+from tests.helpers.in_process import registry_rig
+from tests.helpers.in_process.registry_rig import NOW, USER
+from tests.helpers.in_process.stored_registry import a_registry
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
 
 ONE = "garden-one"
 TWO = "garden-two"

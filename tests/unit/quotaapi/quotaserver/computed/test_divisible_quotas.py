@@ -9,8 +9,8 @@ from apis.meta.user import UserInfo
 from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.quotaserver.computed import divisible_quota_rest
 from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
-from tests.builders import a_quota
-from tests.unit.quotaapi.quotaserver.computed.world import a_world
+from tests.helpers.in_process.world import a_world
+from tests.helpers.objects.builders import a_quota
 
 
 class DividesOwnName:

@@ -14,12 +14,12 @@ from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions, Written
 from quotaapi.apiserver.registry.rest import Rest
-from tests.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
-from tests.documented import example
-from tests.facts import mentions
-from tests.fakes.memory_backend import MemoryBackend
-from tests.fakes.registry_rig import USER
-from tests.fakes.stored_registry import a_registry
+from tests.helpers.documented import example
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.stored_registry import a_registry
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 
 NAMESPACE = "garden-dev"
 

@@ -6,9 +6,9 @@ import pytest
 import pytest_asyncio
 
 from admission.quota.history import spending_history
-from tests.builders import a_quota
-from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
-from tests.unit.quotaapi.quotaserver.reports.departments import a_team
+from tests.helpers.in_process.world import World, a_world
+from tests.helpers.objects.builders import a_quota
+from tests.helpers.objects.departments import a_team
 
 
 @pytest_asyncio.fixture

@@ -9,11 +9,11 @@ from apis.garden.v1beta1.register import BILL
 from apis.meta.encoding.codec import Decoded
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
-from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
-from tests.fakes.registry_rig import USER
-from tests.status_errors import raises_status
-from tests.unit.quotaapi.quotaserver.computed.world import World, costs
-from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import World, costs
+from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
+from tests.helpers.objects.departments import RESEARCH
+from tests.helpers.status_errors import raises_status
 
 GPU = "requests.nvidia.com/gpu"
 T4: Object = {"metric": GPU, "quantity": "2", "perHour": "0.5", "nodeLabels": {"gpu": "t4"}}

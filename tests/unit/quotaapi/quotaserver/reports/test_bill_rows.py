@@ -11,10 +11,10 @@ from apis.garden.v1beta1.register import BILL
 from apis.meta.table import cells
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from storage.interface import RawPage
-from tests.builders import a_binding, a_claim, a_quota
-from tests.fakes.registry_rig import USER
-from tests.unit.quotaapi.quotaserver.computed.world import World, costs
-from tests.unit.quotaapi.quotaserver.reports.departments import NAMESPACES, RESEARCH, a_team
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import World, costs
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.objects.departments import NAMESPACES, RESEARCH, a_team
 
 
 async def test_every_grouping_has_all_spending(world: World, later) -> None:

@@ -9,9 +9,9 @@ from admission.enforcement.gaps import Gap, encode_gaps
 from apis.garden.storage_keys import gaps_key
 from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
-from tests.builders import a_claim
-from tests.unit.quotaapi.quotaserver.computed.world import World
-from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
+from tests.helpers.in_process.world import World
+from tests.helpers.objects.builders import a_claim
+from tests.helpers.objects.departments import RESEARCH
 
 JANUARY = "from=2026-01-01&to=2026-01-31"
 FEBRUARY = "from=2026-02-01&to=2026-02-28"

@@ -10,9 +10,9 @@ from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
-from tests.builders import a_binding, a_claim, a_quota, an_object
-from tests.fakes.registry_rig import USER
-from tests.unit.quotaapi.quotaserver.computed.world import World, a_world, costs
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import World, a_world, costs
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota, an_object
 
 DAY = "2026-01-29"
 JANUARY = "to=2026-01-31"

@@ -8,10 +8,10 @@ from admission.enforcement.metering import Metering
 from apis.garden.storage_keys import object_key
 from apis.meta.errors import StatusError
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
-from tests.builders import a_claim, a_meter
-from tests.fakes.meter_states import a_meter_state
-from tests.unit.quotaapi.quotaserver.computed.world import World, costs
-from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH
+from tests.helpers.fakes.meter_states import a_meter_state
+from tests.helpers.in_process.world import World, costs
+from tests.helpers.objects.builders import a_claim, a_meter
+from tests.helpers.objects.departments import RESEARCH
 
 
 async def test_a_label_that_is_not_recorded_gets_a_warning(world: World) -> None:

@@ -6,9 +6,9 @@ import pytest
 
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
-from tests.builders import a_binding, a_claim, a_quota
-from tests.unit.quotaapi.quotaserver.computed.world import World, costs
-from tests.unit.quotaapi.quotaserver.reports.departments import NAMESPACES, RESEARCH, a_team
+from tests.helpers.in_process.world import World, costs
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.objects.departments import NAMESPACES, RESEARCH, a_team
 
 OF_NAMESPACES = ("namespace", "quota", "label:department", "label:team")
 OF_OBJECTS = ("workload", "creator", "object", "object-label:app")

@@ -15,8 +15,8 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
 from quotaapi.quotaserver.reports.bill import days_reader
 from storage.interface import RawPage
-from tests.unit.quotaapi.quotaserver.computed.world import World
-from tests.unit.quotaapi.quotaserver.reports.departments import RESEARCH, a_team
+from tests.helpers.in_process.world import World
+from tests.helpers.objects.departments import RESEARCH, a_team
 
 
 @contextmanager

@@ -18,9 +18,9 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.quotaserver import refusal_recorder
 from storage.cached_transactor import CachedTransactor
-from tests.builders import a_claim, a_meter, a_quota
-from tests.fakes.registry_rig import USER
-from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import World, a_world
+from tests.helpers.objects.builders import a_claim, a_meter, a_quota
 
 RESEARCH = "platform/research"
 VISION = "leads/vision"

@@ -17,9 +17,9 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from storage.interface import Reader
-from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
-from tests.fakes.registry_rig import USER
-from tests.unit.quotaapi.quotaserver.computed.world import World, a_world
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import World, a_world
+from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 
 SCOPES = [{}, {"within": "lab"}, {"quota": "platform/all"}]
 AMOUNTS = ("used", "running", "pending")

@@ -12,8 +12,8 @@ from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.usage import page as usage_page
-from tests.builders import a_binding, a_claim, a_priced_profile, a_quota, a_request, a_shoot
-from tests.unit.quotaapi.quotaserver.computed.world import World, a_world, costs
+from tests.helpers.in_process.world import World, a_world, costs
+from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_request, a_shoot
 
 ONE = "garden-one"
 TWO = "garden-two"

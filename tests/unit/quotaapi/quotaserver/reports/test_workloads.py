@@ -16,11 +16,11 @@ from apis.meta.storage.transaction import OutcomeUnknown, Unavailable
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.quotaserver.reports.bill import workloads
-from tests.builders import a_binding, a_claim, a_job_claim, a_meter, a_quota
-from tests.fakes.controllers import context_of
-from tests.fakes.registry_rig import USER
-from tests.status_errors import raises_status
-from tests.unit.quotaapi.quotaserver.computed.world import START, World, a_world, costs
+from tests.helpers.in_process.controllers import context_of
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import START, World, a_world, costs
+from tests.helpers.objects.builders import a_binding, a_claim, a_job_claim, a_meter, a_quota
+from tests.helpers.status_errors import raises_status
 
 BY_WORKLOAD = "groupBy=workload"
 BY_OWNER = "groupBy=object-label:owner"

@@ -1,0 +1,1 @@
+"""Talks to a server, with HTTP, kubectl or the Python client."""

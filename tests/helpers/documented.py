@@ -1,0 +1,18 @@
+"""Extracts examples from the documentation, so that tests can run them."""
+
+import re
+import textwrap
+
+from tests.helpers.server.process import ROOT
+
+
+def example(page: str, name: str) -> str:
+    """Returns the content of the fenced code block that follows the comment `<!-- test: NAME -->`.
+
+    `page` is relative to the repository. The block may be indented, as it is in a list.
+    """
+    pattern = rf"^( *)<!-- test: {re.escape(name)} -->\n\n\1```\w+\n(.*?)^\1```$"
+    found = re.findall(pattern, (ROOT / page).read_text(), re.MULTILINE | re.DOTALL)
+    assert len(found) == 1, f"{page} has {len(found)} examples that are marked {name}"
+    _, block = found[0]
+    return textwrap.dedent(block)

@@ -1,0 +1,1 @@
+"""Runs a real etcd, and reads and writes its records directly."""

@@ -1,0 +1,1 @@
+"""Stand-ins for etcd, Kubernetes, Kueue and the clock."""

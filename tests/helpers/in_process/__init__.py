@@ -1,0 +1,1 @@
+"""Runs parts of the real server inside the test process, without etcd."""

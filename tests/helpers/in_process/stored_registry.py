@@ -1,0 +1,154 @@
+"""The registry for all kinds, with the real locks, watch cache and quota admission. Only etcd is faked."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from functools import partial
+
+from admission.attributes import Attributes
+from admission.charged_kinds import CHARGED_KINDS
+from admission.quota.dependencies import Dependencies
+from admission.quota.evaluator import QuotaEvaluator
+from admission.quota.model.view_cache import ViewCache
+from apis.garden.v1beta1.register import RESOURCES, SHOOT
+from quotaapi.apiserver.auth.stand_alone import UncheckedReferences
+from quotaapi.apiserver.offload import ThreadOffload
+from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
+from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.apiserver.registry.selection import extracts
+from quotaapi.apiserver.registry.store import Store
+from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
+from quotaapi.quotaserver.bound_spending import read_bound_spending
+from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
+from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
+from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.server import computed_kinds
+from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
+from storage.interface import Reader
+from storage.stack import build
+from tests.helpers.fakes.memory_backend import MemoryBackend
+from tests.helpers.fakes.namespaces import FakeNamespaces
+
+BILLING_LABELS = ("team", "department", "cost-center")
+
+
+async def _nothing(_attributes: Attributes) -> None:
+    return None
+
+
+def _now() -> datetime:
+    return datetime(2026, 1, 1, tzinfo=UTC)
+
+
+@dataclass(frozen=True)
+class StoredRegistry:
+    served: Mapping[str, Rest]
+    backend: MemoryBackend
+    reader: Reader
+    dependencies: Dependencies
+    namespaces: FakeNamespaces
+    resolver: SelectionResolver
+    sources: ReportSources
+    evaluator: QuotaEvaluator
+    recorder: RefusalRecorder
+    """The recorder only stores refusals when the test calls its `flush` method."""
+
+
+@asynccontextmanager
+async def a_registry(
+    validate: Validate = _nothing,
+) -> AsyncIterator[tuple[Mapping[str, Rest], MemoryBackend]]:
+    async with a_stored_registry(validate) as registry:
+        yield registry.served, registry.backend
+
+
+@asynccontextmanager
+async def a_stored_registry(
+    validate: Validate = _nothing, clock: Callable[[], datetime] = _now
+) -> AsyncIterator[StoredRegistry]:
+    backend = MemoryBackend()
+    stack = build(
+        backend=backend,
+        commit=backend.commit,
+        max_operations=128,
+        extracts=extracts(RESOURCES),
+        monotonic=time.monotonic,
+        jitter=lambda: 0.5,
+    )
+    namespaces = FakeNamespaces()
+    resolver = SelectionResolver(stack.reader, stack.transactor, namespaces, ViewCache(), BILLING_LABELS)
+    recorder = RefusalRecorder(stack.reader, stack.transactor, clock)
+    dependencies = Dependencies(
+        CacheReferenceIndex(stack.reader),
+        resolver,
+        clock,
+        new_uid,
+        record_refusal=recorder.record,
+        bound_spending=partial(read_bound_spending, backend),
+    )
+    evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS)
+    offload = ThreadOffload()
+    stores = {
+        resource.plural: Store(
+            StoreOptions(
+                resource=resource,
+                reader=stack.reader,
+                transactor=stack.transactor,
+                mutate=_nothing,
+                validate=validate,
+                final_admission=evaluator,
+                clock=clock,
+                new_uid=new_uid,
+                random_suffix=random_suffix,
+                offload=offload,
+            )
+        )
+        for resource in RESOURCES
+        if resource.is_stored
+    }
+    metered = MeteredClusterReader(stack.reader, resolver, namespaces, clock)
+    sources = ReportSources(
+        reader=stack.reader,
+        backend=backend,
+        namespaces=namespaces,
+        metered=metered,
+        views=ViewCache(),
+        workloads=WorkloadRecorder(stack.reader, stack.transactor, ViewCache(), clock),
+        dependencies=dependencies,
+        billing_labels=BILLING_LABELS,
+    )
+    computed = computed_kinds(
+        stores[SHOOT.plural].options,
+        NewestRecords(stack.reader, stack.transactor),
+        dependencies,
+        resolver,
+        metered,
+        evaluator.views,
+        sources,
+        UncheckedReferences(),
+        max_object_bytes=1024 * 1024,
+    )
+    served: Mapping[str, Rest] = {**stores, **computed}
+    tasks = [asyncio.ensure_future(stack.reflector.run()), asyncio.ensure_future(evaluator.run())]
+    try:
+        assert await stack.reflector.wait_until_synced(10.0)
+        yield StoredRegistry(
+            served,
+            backend,
+            stack.reader,
+            dependencies,
+            namespaces,
+            resolver,
+            sources,
+            evaluator,
+            recorder,
+        )
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.wait(tasks)

@@ -1,0 +1,1 @@
+"""Runs a real Kubernetes control plane, and acts as its users."""

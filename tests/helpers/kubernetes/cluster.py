@@ -1,0 +1,224 @@
+"""A real kube-apiserver, kube-controller-manager and etcd on loopback ports.
+
+There is no kubelet, and a scheduler only during `scheduling`. Most tests only need the API and the garbage collector,
+namespace controller and quota controller.
+"""
+
+import os
+import signal
+import ssl
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
+
+from apis.meta.encoding.codec import decode_json, encode_yaml
+from tests.helpers.network.pki import Authority, Pair
+from tests.helpers.network.ports import reserved_port
+
+Object = dict[str, Any]
+START_SECONDS = 120.0
+_FEATURE_GATES = "--feature-gates=DRAExtendedResource=true"  # The default since Kubernetes 1.36.
+
+
+class RealCluster:
+    """Use it as a context manager, which always ends the processes."""
+
+    def __init__(self, binaries: Path, directory: Path, etcd_url: str) -> None:
+        self._binaries = binaries
+        self._directory = directory
+        self._etcd_url = etcd_url
+        self.port = reserved_port(self)
+        self.users = Authority(directory, "users-ca")
+        self.proxies = Authority(directory, "proxies-ca")
+        self.kube = Authority(directory, "kube-ca")
+        self._serving = self.kube.server("kube-apiserver")
+        self._accounts = _account_keys(directory)
+        self._admin_pair = self.users.client("admin", "system:masters")
+        self.admin = self.kubeconfig("admin", self._admin_pair)
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
+
+    @property
+    def url(self) -> str:
+        return f"https://127.0.0.1:{self.port}"
+
+    def kubeconfig(self, name: str, pair: Pair | None = None, *, token: str = "") -> Path:
+        user: Object = {"token": token}
+        if pair is not None:
+            user = {"client-certificate": str(pair.cert), "client-key": str(pair.key)}
+        cluster = {"server": self.url, "certificate-authority": str(self.kube.path)}
+        path = self._directory / f"{name}.kubeconfig"
+        path.write_bytes(
+            encode_yaml(
+                {
+                    "apiVersion": "v1",
+                    "kind": "Config",
+                    "clusters": [{"name": "c", "cluster": cluster}],
+                    "users": [{"name": "u", "user": user}],
+                    "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
+                    "current-context": "x",
+                }
+            )
+        )
+        return path
+
+    def __enter__(self) -> "RealCluster":
+        try:
+            self.start_api_server()
+            self._run("kube-controller-manager", self._controllers())
+        except BaseException:
+            self.__exit__()
+            raise
+        return self
+
+    def __exit__(self, *_fault: object) -> None:
+        for process in reversed(self._processes.values()):
+            process.send_signal(signal.SIGKILL)
+            process.wait()
+
+    @property
+    def api_server(self) -> "subprocess.Popen[bytes]":
+        return self._processes["kube-apiserver"]
+
+    def start_api_server(self) -> None:
+        """Starts kube-apiserver, also after it was killed, and returns when it is ready."""
+        self._run("kube-apiserver", self._api_server(self.port))
+        self._wait_ready(self.url)
+
+    def add_api_server(self) -> str:
+        """Starts a second kube-apiserver on the same etcd, and returns its URL when it is ready."""
+        port = reserved_port(self)
+        self._run("kube-apiserver", self._api_server(port), name="second-kube-apiserver")
+        self._wait_ready(url := f"https://127.0.0.1:{port}")
+        return url
+
+    @contextmanager
+    def scheduling(self) -> Iterator[None]:
+        """Runs kube-scheduler meanwhile."""
+        config = self.kubeconfig("scheduler", self.users.client("system:kube-scheduler"))
+        flags = (
+            f"--kubeconfig={config}",
+            "--secure-port=0",
+            "--leader-elect=false",
+            _FEATURE_GATES,
+        )
+        self._run("kube-scheduler", flags)
+        try:
+            yield
+        finally:
+            scheduler = self._processes.pop("kube-scheduler")
+            scheduler.kill()
+            scheduler.wait()
+
+    def session(self, url: str = "", *, user: str = "", connections: int = 100) -> aiohttp.ClientSession:
+        """Returns a session with kube-apiserver, or with the one at `url`, as `user` or the admin. Close it."""
+        pair = self.users.client(user) if user else self._admin_pair
+        tls = ssl.create_default_context(cafile=self.kube.path)
+        tls.load_cert_chain(pair.cert, pair.key)
+        return aiohttp.ClientSession(url or self.url, connector=aiohttp.TCPConnector(ssl=tls, limit=connections))
+
+    def log(self, name: str) -> str:
+        return (self._directory / f"{name}.log").read_text(errors="replace")
+
+    def wait(self, holds: Callable[[], bool], seconds: float = START_SECONDS) -> None:
+        deadline = time.monotonic() + seconds
+        while not holds():
+            assert time.monotonic() < deadline, "it did not come about in time"
+            time.sleep(0.5)  # most conditions start kubectl
+
+    def kubectl(
+        self, *arguments: str, config: Path | None = None, stdin: bytes = b"", check: bool = True
+    ) -> "subprocess.CompletedProcess[bytes]":
+        done = subprocess.run(
+            ["kubectl", "--kubeconfig", str(config or self.admin), *arguments],
+            input=stdin,
+            capture_output=True,
+            timeout=120,
+            check=False,
+            # kubectl takes most of the CPU time. It is short-lived, so it needs no garbage collector.
+            env={**os.environ, "HOME": str(self._directory), "GOGC": "off", "GOMAXPROCS": "1"},
+        )
+        assert not check or done.returncode == 0, done.stderr.decode()
+        return done
+
+    def get(self, *arguments: str) -> Object:
+        found: Object = decode_json(self.kubectl("get", "-o", "json", *arguments).stdout).value
+        return found
+
+    def apply(self, *objects: Object) -> None:
+        self.kubectl("apply", "-f", "-", stdin=b"---\n".join(map(encode_yaml, objects)))
+
+    def _wait_ready(self, url: str) -> None:
+        ask = ("get", "--raw", "/readyz", f"--server={url}")
+        self.wait(lambda: self.kubectl(*ask, check=False).returncode == 0)
+
+    def _run(self, program: str, arguments: Sequence[str], *, name: str = "") -> None:
+        name = name or program
+        with (self._directory / f"{name}.log").open("ab") as log:
+            self._processes[name] = subprocess.Popen(
+                [str(self._binaries / program), *arguments],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+            )
+
+    def _api_server(self, port: int) -> Sequence[str]:
+        proxy = self.proxies.client("front-proxy-client")
+        return (
+            f"--etcd-servers={self._etcd_url}",
+            "--etcd-prefix=/kube",
+            "--etcd-compaction-interval=0",  # Tests check every revision.
+            "--bind-address=127.0.0.1",
+            "--advertise-address=127.0.0.1",
+            "--endpoint-reconciler-type=none",
+            f"--secure-port={port}",
+            f"--tls-cert-file={self._serving.cert}",
+            f"--tls-private-key-file={self._serving.key}",
+            f"--client-ca-file={self.users.path}",
+            f"--requestheader-client-ca-file={self.proxies.path}",
+            "--requestheader-allowed-names=front-proxy-client",
+            "--requestheader-username-headers=X-Remote-User",
+            "--requestheader-group-headers=X-Remote-Group",
+            "--requestheader-extra-headers-prefix=X-Remote-Extra-",
+            f"--proxy-client-cert-file={proxy.cert}",
+            f"--proxy-client-key-file={proxy.key}",
+            "--authorization-mode=RBAC",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            f"--service-account-key-file={self._accounts.cert}",
+            f"--service-account-signing-key-file={self._accounts.key}",
+            "--service-cluster-ip-range=10.0.0.0/16",
+            _FEATURE_GATES,
+        )
+
+    def _controllers(self) -> Sequence[str]:
+        return (
+            f"--kubeconfig={self.admin}",
+            f"--service-account-private-key-file={self._accounts.key}",
+            f"--root-ca-file={self.kube.path}",
+            "--secure-port=0",
+            "--leader-elect=false",
+            "--use-service-account-credentials=true",
+            _FEATURE_GATES,
+        )
+
+
+def _account_keys(directory: Path) -> Pair:
+    key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
+    pair = Pair(directory / "accounts.pub", directory / "accounts.key")
+    pair.key.write_bytes(
+        key.private_bytes(
+            serialization.Encoding.PEM,
+            serialization.PrivateFormat.PKCS8,
+            serialization.NoEncryption(),
+        )
+    )
+    pair.cert.write_bytes(
+        key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
+    )
+    return pair

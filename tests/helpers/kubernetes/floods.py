@@ -1,0 +1,154 @@
+"""The ways in which a user with the role `edit` can try to overload the servers."""
+
+import asyncio
+import random
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+from io import BytesIO
+from itertools import count
+from typing import Any, NoReturn
+
+import aiohttp
+
+from admission.meter_pricing.limited_metrics import MAX_ADDED_NAMES
+from admission.quota.model.selection import MAX_CHILD_QUOTAS
+from apis.meta.encoding.codec import encode
+from apis.meta.values import Object
+from tests.helpers.kubernetes.metering import pods_in
+from tests.helpers.objects.builders import a_pod, a_quota, a_request
+from tests.helpers.server.process import GROUP_PATH
+
+_OBJECTS = 8
+_INVENTED = [f"example.com/{number:011}" for number in range(MAX_ADDED_NAMES)]
+_NUMBERS = count()
+_PAUSE_SECONDS = 1.0
+"""The pause after a refusal. Without it, kube-apiserver and the test itself would use up a small machine's CPUs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Attacker:
+    """A tenant and its namespace. `outcomes` counts status codes, and broken connections as 0."""
+
+    session: aiohttp.ClientSession
+    namespace: str
+    outcomes: Counter[int]
+
+    @property
+    def requests(self) -> str:
+        return f"namespaces/{self.namespace}/quotarequests"
+
+    async def send(self, method: str, path: str, **options: Any) -> None:
+        url = path if path.startswith("/") else f"{GROUP_PATH}/{path}"
+        try:
+            async with self.session.request(method, url, **options) as response:
+                self.outcomes[response.status] += 1
+                await response.read()
+            if response.status not in (413, 429, 503):
+                return
+        except aiohttp.ClientError:
+            self.outcomes[0] += 1
+        await asyncio.sleep(_PAUSE_SECONDS)
+
+    async def keep_sending(self, flood: "Flood", ramp_up_seconds: float) -> NoReturn:
+        # Hundreds of simultaneous TLS handshakes would stall the test's own process.
+        await asyncio.sleep(random.uniform(0, ramp_up_seconds))
+        while True:
+            await flood.send(self)
+
+
+Send = Callable[[Attacker], Awaitable[None]]
+
+
+@dataclass(frozen=True, slots=True)
+class Flood:
+    """A request that is repeated over `connections`, or over `connections_of_many` by each of many tenants."""
+
+    send: Send
+    connections: int = 8
+    connections_of_many: int = 4
+
+
+def padded_requests(namespace: str, quota: Mapping[str, str]) -> list[Object]:
+    """Returns the QuotaRequests that the floods patch."""
+    paddings = {f"long-{number}": {"padding": "x" * 30_000} for number in range(_OBJECTS)}
+    paddings["wide"] = {f"a{number}": "" for number in range(1100)}
+    requests = []
+    for name, annotations in paddings.items():
+        request = a_request(name=name, namespace=namespace, metrics={"pods": "1"})
+        request["metadata"]["annotations"] = annotations
+        request["spec"]["quotaRef"] = quota
+        requests.append(request)
+    return requests
+
+
+def padded_children(namespace: str, parent: str) -> list[Object]:
+    """Returns the child quotas with which a department admin makes the writes of claims as large as they can."""
+    limits = {f"requests.{name}": "1M" for name in _INVENTED}
+    children = []
+    for number in range(MAX_CHILD_QUOTAS):
+        child = a_quota(
+            name=f"child-{number}",
+            namespace="default",
+            scope="shared",
+            metrics=limits,
+            selects={},
+            parent=f"{namespace}/{parent}",
+        )
+        child["metadata"]["annotations"] = {"padding": "x" * 8000}
+        children.append(child)
+    return children
+
+
+async def _pod_with_invented_resources(attacker: Attacker) -> None:
+    amounts = dict.fromkeys(_INVENTED, "1")
+    pod = a_pod(f"pod-{next(_NUMBERS)}", attacker.namespace, amounts)
+    pod["spec"]["containers"][0]["resources"]["limits"] = amounts
+    await attacker.send("POST", pods_in(attacker.namespace), json=pod)
+
+
+def _abandoned_patch(copies: int) -> Send:
+    pair = [{"op": "copy", "from": "/metadata", "path": "/x"}, {"op": "remove", "path": "/x"}]
+
+    async def send(attacker: Attacker) -> None:
+        label = {"op": "add", "path": "/metadata/labels", "value": {"n": str(next(_NUMBERS))}}
+        path = f"{attacker.requests}/wide?timeout=80ms"
+        headers = {"Content-Type": "application/json-patch+json"}
+        await attacker.send("PATCH", path, data=encode([*pair * copies, label]), headers=headers)
+
+    return send
+
+
+def _nested_lists(lists: int) -> Send:
+    padding = b",".join([b"[" * 20 + b"]" * 20] * lists)
+    body = encode(a_request(namespace="") | {"padding": ["PADDING"]}).replace(b'"PADDING"', padding)
+
+    async def send(attacker: Attacker) -> None:
+        headers = {"Content-Type": "application/json"}
+        await attacker.send("POST", f"{attacker.requests}?dryRun=All", data=BytesIO(body), headers=headers)
+
+    return send
+
+
+def _padded_watch(headers: int) -> Send:
+    padding = {f"X-Padding-{number}": "x" * 30_000 for number in range(headers)}
+    return lambda attacker: attacker.send("GET", "cloudprofiles?watch=true", headers=padding)
+
+
+async def _label_patch(attacker: Attacker) -> None:
+    number = next(_NUMBERS)
+    patch = {"metadata": {"labels": {"n": str(number)}}}
+    headers = {"Content-Type": "application/merge-patch+json"}
+    await attacker.send("PATCH", f"{attacker.requests}/long-{number % _OBJECTS}", json=patch, headers=headers)
+
+
+FLOODS = {
+    "abandoned-copies": Flood(_abandoned_patch(copies=100)),
+    "abandoned-labels": Flood(_abandoned_patch(copies=0)),
+    "oversized-bodies": Flood(_nested_lists(75_000), 12, 1),
+    "largest-bodies": Flood(_nested_lists(6300), 12),
+    "oversized-watches": Flood(_padded_watch(headers=30), 300, 15),
+    "largest-watches": Flood(_padded_watch(headers=2), 300, 40),
+    "labels": Flood(_label_patch),
+    "padded-children": Flood(_pod_with_invented_resources),
+}

@@ -1,0 +1,56 @@
+"""Users of a cluster with their roles, and objects of the core group."""
+
+import subprocess
+from pathlib import Path
+
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.objects.builders import an_object
+
+RBAC = "rbac.authorization.k8s.io"
+DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
+
+
+def person(cluster: RealCluster, name: str, *groups: str) -> Path:
+    """A kubeconfig of a user without any rights."""
+    return cluster.kubeconfig(name, cluster.users.client(name, *groups))
+
+
+def user_with_role(cluster: RealCluster, namespace: str, role: str, name: str) -> Path:
+    """A kubeconfig of a user with a ClusterRole in one namespace."""
+    cluster.kubectl("create", "rolebinding", name, "-n", namespace, f"--clusterrole={role}", f"--user={name}")
+    who = person(cluster, name)
+    wait_allowed(cluster, who, "get", "shoots.garden.sapcloud.io", "-n", namespace)
+    return who
+
+
+def allow_everywhere(cluster: RealCluster, name: str, verb: str, resource: str) -> None:
+    """Gives a user one permission in the whole cluster."""
+    role = f"{name}-{verb}-{resource}"
+    plural, _, group = resource.partition(".")
+    rule = {"verbs": [verb], "resources": [plural], "apiGroups": [group]}
+    reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}
+    objects = (
+        an_object("ClusterRole", name=role, rules=[rule]),
+        an_object(
+            "ClusterRoleBinding",
+            name=role,
+            roleRef=reference,
+            subjects=[{"apiGroup": RBAC, "kind": "User", "name": name}],
+        ),
+    )
+    cluster.apply(*(obj | {"apiVersion": f"{RBAC}/v1"} for obj in objects))
+    wait_allowed(cluster, cluster.admin, verb, resource, f"--as={name}")
+
+
+def wait_allowed(cluster: RealCluster, who: Path, verb: str, resource: str, *more: str) -> None:
+    """Wait until the authorizer has seen the binding. An earlier request would be denied, and the denial is cached."""
+    cluster.wait(
+        lambda: cluster.kubectl(
+            "auth", "can-i", verb, resource, *more, config=who, check=False
+        ).returncode == 0
+    )  # fmt: skip
+
+
+def refusal(done: subprocess.CompletedProcess[bytes]) -> str:
+    assert done.returncode != 0, done.stdout
+    return done.stderr.decode()

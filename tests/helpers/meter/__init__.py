@@ -1,0 +1,1 @@
+"""Runs the meter, and predicts what it should charge."""

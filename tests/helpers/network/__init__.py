@@ -1,0 +1,1 @@
+"""Ports, certificates, and proxies that lose or delay traffic."""

@@ -1,0 +1,1 @@
+"""Builders and examples of API objects."""

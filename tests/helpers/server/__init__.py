@@ -1,0 +1,1 @@
+"""Runs the quota server and other commands as processes."""

@@ -1,0 +1,69 @@
+"""Lets a test control the clock of a server. When run as a program, this module is `quotaapi serve` with that clock."""
+
+import sys
+from collections.abc import Sequence
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from unittest.mock import patch
+
+from tests.helpers.server.process import ServerProcess
+
+
+class SetClock:
+    """A clock that servers read from a file. It stands still until the test sets a new time.
+
+    To a server, each step of this clock looks like an outage of the meter. If the test runs a meter, set `has_meter`,
+    so that heartbeats never time out.
+    """
+
+    def __init__(self, path: Path, start: datetime, *, has_meter: bool = False) -> None:
+        if has_meter:
+            path.with_suffix(".meter").touch()
+        self._path = path
+        self.set(start)
+
+    def set(self, now: datetime) -> None:
+        self.now = now
+        self._write(now.isoformat())
+
+    def release(self) -> None:
+        """Lets the servers follow the real time, until the clock is set again."""
+        self._write("")
+
+    def _write(self, text: str) -> None:
+        written = self._path.with_suffix(".new")
+        written.write_text(text)
+        written.replace(self._path)
+
+    def program(self, ahead_seconds: int = 0) -> Sequence[str]:
+        """Returns the `program` argument that makes a ServerProcess use this clock."""
+        return "-m", __name__, str(self._path), str(ahead_seconds)
+
+    def server(
+        self,
+        data_dir: Path,
+        etcd_url: str,
+        *,
+        ahead_seconds: int = 0,
+        arguments: Sequence[str] = (),
+    ) -> ServerProcess:
+        program = self.program(ahead_seconds)
+        return ServerProcess(data_dir, etcd_servers=etcd_url, arguments=arguments, program=program)
+
+
+def serve(path: str, ahead_seconds: str, _command: str, *arguments: str) -> int:
+    from admission.enforcement import heartbeats
+    from quotaapi.cli.serve.command import run
+
+    def clock() -> datetime:
+        text = Path(path).read_text()
+        now = datetime.fromisoformat(text) if text else datetime.now(UTC)
+        return now + timedelta(seconds=int(ahead_seconds))
+
+    timeout = timedelta.max if Path(path).with_suffix(".meter").exists() else heartbeats.TIMEOUT
+    with patch.object(heartbeats, "TIMEOUT", timeout):
+        return run(arguments, clock)
+
+
+if __name__ == "__main__":
+    sys.exit(serve(*sys.argv[1:]))
