@@ -1,7 +1,7 @@
 """An in-memory etcd that supports history, watches, compaction, outages and restores.
 
 It implements `storage.interface.Backend` and the `commit` method of a group commit. The tests in
-tests/contract check that it behaves like a real etcd.
+tests/conformance/storage check that it behaves like a real etcd.
 """
 
 import asyncio

@@ -30,7 +30,7 @@ from storage.etcd import bulk_load
 from storage.etcd.compaction import Compaction
 from storage.etcd.records import FORMAT
 from storage.interface import Expired, RawPage, UnreadableRecord
-from tests.formats.samples import dump_store, exported_records, read_answers, sample_folders
+from tests.conformance.stored_formats.samples import dump_store, exported_records, read_answers, sample_folders
 from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
 from tests.helpers.etcd.backend import open_backend

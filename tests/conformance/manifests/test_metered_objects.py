@@ -9,8 +9,8 @@ from admission.meter_pricing.expression import Unpriceable
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
+from tests.conformance.manifests.files import MANIFESTS
 from tests.helpers.objects.prices import cost_of, nanos, shipped_meters
-from tests.manifests.files import MANIFESTS
 
 OBJECTS = MANIFESTS.parent / "objects"
 METERS = shipped_meters()

@@ -3,9 +3,9 @@
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from tests.fuzz.strategies import Request, requests
-from tests.fuzz.target import Target
-from tests.fuzz.wire import request
+from tests.faults.fuzz.strategies import Request, requests
+from tests.faults.fuzz.target import Target
+from tests.faults.fuzz.wire import request
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]
 

@@ -9,9 +9,9 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.values import Object
-from tests.fuzz.options import OK, OPTIONS, Given, every_option
-from tests.fuzz.target import SEED, Target
-from tests.fuzz.wire import request
+from tests.faults.fuzz.options import OK, OPTIONS, Given, every_option
+from tests.faults.fuzz.target import SEED, Target
+from tests.faults.fuzz.wire import request
 from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow]

@@ -9,7 +9,7 @@ import requests
 from apis.garden.v1beta1.common.fields import is_protected
 from apis.meta.encoding import codec
 from apis.meta.values import Object
-from tests.fuzz.wire import Answer, Wire, request
+from tests.faults.fuzz.wire import Answer, Wire, request
 from tests.helpers.clients.api import path_of
 from tests.helpers.etcd.inspection import Fingerprint, fingerprint
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, an_object

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-CHECK = Path(__file__).parents[2] / "docs" / "model" / "check"
+CHECK = Path(__file__).parents[3] / "docs" / "model" / "check"
 
 LACKING = [
     name

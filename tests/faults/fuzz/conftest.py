@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.fuzz.target import Target
+from tests.faults.fuzz.target import Target
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.server.process import ServerProcess
 

@@ -9,9 +9,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from apis.meta.encoding import codec
-from tests.fuzz.strategies import GARBAGE
-from tests.fuzz.target import Target
-from tests.fuzz.wire import Answer, request
+from tests.faults.fuzz.strategies import GARBAGE
+from tests.faults.fuzz.target import Target
+from tests.faults.fuzz.wire import Answer, request
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.server.process import GROUP_PATH
 

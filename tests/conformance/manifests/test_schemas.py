@@ -7,8 +7,8 @@ import pytest
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding import codec
 from apis.meta.values import Object
+from tests.conformance.manifests.files import MANIFESTS
 from tests.helpers.objects.prepared import faults, settle
-from tests.manifests.files import MANIFESTS
 
 FILES = sorted(MANIFESTS.glob("*.yaml"))
 

@@ -9,13 +9,13 @@ import orjson
 import pytest
 
 from quotaapi.__main__ import main
-from tests.formats.samples import (
+from tests.conformance.stored_formats.samples import (
     NOW,
     fill_store,
     read_answers,
     sample_folders,
 )
-from tests.formats.story import GPU, NAMESPACES
+from tests.conformance.stored_formats.story import GPU, NAMESPACES
 from tests.helpers.clients.api import Object
 from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
 from tests.helpers.objects.builders import a_claim, an_object

@@ -12,8 +12,8 @@ from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP, VERSION
 from apis.meta.encoding import codec
 from apis.meta.values import Object
-from tests.fuzz.target import SEED
-from tests.fuzz.wire import Headers
+from tests.faults.fuzz.target import SEED
+from tests.faults.fuzz.wire import Headers
 from tests.helpers.clients.api import PLURALS
 from tests.helpers.server.process import GROUP_PATH
 

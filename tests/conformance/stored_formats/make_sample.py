@@ -1,4 +1,4 @@
-"""Creates the sample store for the current format: `python -m tests.formats.make_sample`.
+"""Creates the sample store for the current format: `python -m tests.conformance.stored_formats.make_sample`.
 
 Run it once for each new format, and never change the sample of a format that has been released. `story.py`
 decides what the sample contains.
@@ -13,8 +13,8 @@ import orjson
 
 from quotaapi.__main__ import main
 from storage.etcd.records import FORMAT
-from tests.formats.samples import DIRECTORY, dump_store, read_answers
-from tests.formats.story import NAMESPACES, START, tell_story
+from tests.conformance.stored_formats.samples import DIRECTORY, dump_store, read_answers
+from tests.conformance.stored_formats.story import NAMESPACES, START, tell_story
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.server.timed_installation import timed_installation
