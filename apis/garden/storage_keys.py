@@ -9,11 +9,11 @@ The internal records have these keys:
     .ledger/namespaces/{namespace}/all                a namespace's ledger, daily spending and selecting quotas
     .spending/idle/{namespace}/{usage}                a namespace's spending under a quota, while it has no QuotaUsage
     ~spending/{namespace}/{usage}                     the same, once the quota no longer selects the namespace
-    ~days/{month}/{account}                           the daily spending in one month (`admission.quota.history.spending_history`)
+    ~days/{month}/{account}                           the daily spending in one month (`admission.quota.history`)
     ~items/{month}/{namespace}                        the line items of those days
     ~index/{month}/{namespace}/{name}/{account}       an index of the accounts that have spent under a quota
-    ~corrected/{month}/{namespace}                    the sums of a month's Corrections (`admission.quota.history.bookings`)
-    ~refusals/{date}/{namespace}                      the refusals on one day (`admission.quota.history.refusal_records`)
+    ~corrected/{month}/{namespace}                    the sums of a month's Corrections
+    ~refusals/{date}/{namespace}                      the refusals on one day
     ~refused-by/{date}/{namespace}/{name}/{namespace} an index of the namespaces that a quota has refused
     .heartbeats/{owner}/{meter}/{cluster}             a meter's last heartbeat (`admission.enforcement.heartbeats`)
     .retired-heartbeats/{owner}/{meter}/{cluster}     the same, once no more heartbeats are expected

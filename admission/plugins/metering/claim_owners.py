@@ -1,7 +1,7 @@
 """Refuses a new claim whose Meter or Shoot does not exist, or that is a copy of a meter's claim.
 
-A controller (`quotaapi.controllers.metering.claim_release`) deletes claims without an owner. Without this plugin, a meter
-that is still running would create the claim again after each deletion, forever.
+A controller (`quotaapi.controllers.metering.claim_release`) deletes claims without an owner. Without this plugin,
+a meter that is still running would create the claim again after each deletion, forever.
 
 The Meter or Shoot can still be deleted between this check and the moment when the claim is stored. The
 controller then removes the claim.

@@ -129,7 +129,7 @@ class BatchProcessor:
         )
 
     async def offer_turn(self, batch: Batch) -> None:
-        """Lets another replica write the ledgers of a decided batch, if it competes for them (see `replica_turns.py`)."""
+        """Lets another replica write the ledgers of a decided batch, if it competes for them (`replica_turns`)."""
         await self._turns.offer(batch.ledger_revisions, self._commit_seconds)
 
     async def _commit(self, batch: Batch, balances: Balances) -> bool:

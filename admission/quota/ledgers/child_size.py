@@ -8,7 +8,8 @@ children could use up the write rate (`write_rate.py`), or make the transaction 
 * The metadata and spec are stored apart, and only when they change (`apis.meta.storage.bases`). They are still
   limited, because each write decodes them and sends them to watchers.
 * The status is written every time, and grows with the limits and budgets, so it has a much lower limit.
-* `admission.quota.model.grants` and `admission.meter_pricing.limited_metrics` limit the other data that is stored with it.
+* `admission.quota.model.grants` and `admission.meter_pricing.limited_metrics` limit the other data that is stored
+  with it.
 """
 
 from typing import Final

@@ -21,7 +21,7 @@ Items = list[Object]
 
 
 class Session:
-    """The plugin's connection to the API. It implements `reader.Asker`.
+    """The plugin's connection to the API. It implements `quota_reader.Asker`.
 
     A session works in one namespace. If `namespace` is empty, it covers all namespaces.
     """

@@ -1,6 +1,6 @@
 """Removes old spending history, and the spending records of deleted quotas.
 
-The history records what each namespace has spent on each day (see `admission.quota.history.spending_history`). The leader
+The history records what each namespace has spent on each day (see `admission.quota.history`). The leader
 prunes it at midnight (UTC), even if it has only just become the leader. It removes a month once all its days are
 older than `KEPT_DAYS`, together with its gaps and the Corrections that were booked in it.
 

@@ -14,7 +14,7 @@ from quotaapi.meter.claims.client import ClaimStore
 class ClaimInformer(Informer[Claim]):
     """An informer whose `values` map the key of an object to its claim.
 
-    While a claim moves to another namespace, the object has several claims (see `quotaapi.meter.controller.claim_moves`). `values` then
+    While a claim moves to another namespace, the object has several claims (see `claim_moves`). `values` then
     has the one that most needs to follow the object, and `of` returns them all. `changed` is called for any of them.
     """
 

@@ -1,7 +1,7 @@
 """A process that imports some modules once, and then forks a child for each Python program that it is asked to run.
 
-Run it as `python -m tests.helpers.server.fork_server MODULE...`, with a Unix socket as its standard input. It exits when
-that socket is closed. `python_process.py` is its client, and explains why it exists.
+Run it as `python -m tests.helpers.server.fork_server MODULE...`, with a Unix socket as its standard input. It exits
+when that socket is closed. `python_process.py` is its client, and explains why it exists.
 
 A request is one byte with four file descriptors attached: a connection, and the program's three standard streams.
 The client sends the program's arguments and environment over the connection. It then receives the program's process

@@ -1,4 +1,4 @@
-"""Reads one day's recorded refusals (`admission.quota.history.refusal_records`) from etcd, as far as a scope may see them.
+"""Reads one day's recorded refusals (`refusal_records`) from etcd, as far as a scope may see them.
 
 A report for one quota names only that quota and its descendants. A quota counts as a descendant if it was one at the
 time of the refusal.
