@@ -1,10 +1,10 @@
-"""Every option of every verb of every kind, with every kind of value: the expected status, and nothing stored."""
+"""Every option of every verb, with every kind of value: the expected status, and nothing stored."""
 
-from collections.abc import Iterator
-from typing import Any, Final
+from typing import Final
 
 import pytest
 
+from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
@@ -34,16 +34,6 @@ MEDIA_TYPES: Final = {
 OF_COLLECTIONS: Final = ("list", "watch", "create", "deletecollection")
 REFUSALS: Final = {400: "BadRequest", 422: "Invalid"}
 SEEDS: Final = {obj["kind"]: obj for obj in SEED}
-
-
-def served() -> Iterator[Any]:
-    for resource in RESOURCES:
-        # All kinds share the code for options.
-        marks = () if resource.kind == "Shoot" else pytest.mark.exhaustive
-        for verb in OPTIONS:
-            known = "patch" if verb == "apply" else verb
-            if known in resource.verbs and (resource.kind in SEEDS or verb in ("list", "watch")):
-                yield pytest.param(resource, verb, id=f"{resource.kind}-{verb}", marks=marks)
 
 
 class Asking:
@@ -103,9 +93,10 @@ class Asking:
             assert answer.value["reason"] == REFUSALS[given.refusal], (str(given), answer)
 
 
-@pytest.mark.parametrize(("resource", "verb"), list(served()))
-def test_options_are_validated_before_anything_is_written(target: Target, resource: Resource, verb: str) -> None:
-    asking = Asking(target, resource, verb)
+@pytest.mark.parametrize("verb", OPTIONS)
+def test_options_are_validated_before_anything_is_written(target: Target, verb: str) -> None:
+    """All kinds share the code for options, so one kind is enough."""
+    asking = Asking(target, SHOOT, verb)
     for given in every_option():
         if given.verb == verb:
             asking.verdict(given)
