@@ -77,7 +77,10 @@ def test_after_losing_all_volumes_nothing_is_admitted_and_a_backup_is_restored(
         prolong(saved)
         node.shell(example("docs/tasks/backup.md", "restore-chart"), cwd=tmp_path)
         restored = now()
-        node.kubectl("create", OURS, "job", "verify", "--from=cronjob/quotaapi-verify")
+        # A Job that the CronJob owns would be deleted as soon as a scheduled one succeeds.
+        template = node.get(OURS, "cronjob/quotaapi-verify")["spec"]["jobTemplate"]
+        metadata = {"name": "verify", "namespace": "quotaapi"}
+        node.apply({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"]})
         until(team.charged_objects, {"before", "after"})
 
     wait_until_whole(node)
