@@ -120,7 +120,7 @@ async def churn(inside: Api, outcomes: Counter[int]) -> None:
         await inside.request("DELETE", f"{pods_in('default')}/{name}")
 
 
-@pytest.mark.parametrize(("clients", "pods"), [(10, 50), pytest.param(90, 500, marks=pytest.mark.exhaustive)])
+@pytest.mark.parametrize(("clients", "pods"), [(10, 50), pytest.param(90, 2000, marks=pytest.mark.exhaustive)])
 async def test_churn_in_one_shoot_gets_no_pod_of_another_refused(
     cluster, namespace, metering, identity, tmp_path, clients, pods
 ) -> None:

@@ -1,0 +1,48 @@
+# shellcheck shell=bash disable=SC2154
+# Implements .ci/run --exhaustive: runs the parts that the arguments name, or else all of them.
+# Each part takes less than an hour on two cores, and each test with the mark `exhaustive` is in exactly one.
+parts=(properties servers meter clusters)
+if $with_node; then
+    parts+=(node workers)
+fi
+for part in "$@"; do
+    if [[ " ${parts[*]} " != *" $part "* ]]; then
+        echo "$0: there is no part \"$part\". Choose from: ${parts[*]}" >&2
+        exit 2
+    fi
+done
+(($#)) || set -- "${parts[@]}"
+
+source .ci/tools.sh
+hack/setup
+
+# Prints the folder with the programs of a virtual environment, which it creates once: pypi_bin PACKAGE...
+pypi_bin() {
+    local prefix
+    prefix=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/pypi-$(cksum <<<"$*" | cut -d' ' -f1)
+    "$PYTHON" -m venv "$prefix" && "$prefix/bin/pip" install -qq --disable-pip-version-check "$@" >&2 && echo "$prefix/bin"
+}
+tests() { PATH="$PWD/.venv/bin:$PATH" python -m pytest --quiet "$@"; }
+# This also tries more examples of each property than CI does.
+without_cluster() { tests --hypothesis-profile=exhaustive -m "(exhaustive or hypothesis) and not e2e and not node" "$@"; }
+with_cluster() { KUBE_BIN=$kube PATH="$kube:$PATH" tests -m exhaustive "$@"; }
+
+part_properties() { without_cluster tests/unit tests/property; }
+part_servers() { without_cluster tests --ignore=tests/{unit,property}; }
+part_meter() { with_cluster tests/e2e/test_meter*.py; }
+part_clusters() {
+    local airflow jupyterhub
+    airflow=$(pypi_bin apache-airflow==3.3.2 apache-airflow-providers-cncf-kubernetes==12.0.0) || return
+    jupyterhub=$(pypi_bin jupyterhub==6.1.1 jupyterhub-kubespawner==7.1.0 configurable-http-proxy==0.4.0) || return
+    PATH="$PATH:$airflow:$jupyterhub" with_cluster tests/e2e --ignore-glob='*/test_meter*.py'
+}
+part_node() { with_cluster --randomly-dont-reorganize tests/node --ignore=tests/node/test_workers.py; }
+part_workers() { with_cluster --randomly-dont-reorganize tests/node/test_workers.py; }
+
+status=0
+for part in "$@"; do
+    say "the part \"$part\""
+    "part_$part" || status=1
+done
+say "finished with exit code $status"
+return $status

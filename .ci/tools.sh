@@ -1,0 +1,61 @@
+# shellcheck shell=bash disable=SC2034
+# Installs the programs that the tests need, and puts them on the PATH. Source it from the repository's root.
+# It sets $kube to the folder with Kubernetes' programs, and $newest_python to an interpreter.
+# Set $with_node to false beforehand to leave out the image's etcd.
+export CI=true
+# Debian's own Python: the oldest that the README promises, and a quarter faster than a plain build from source.
+export PYTHON=/usr/bin/python3
+
+if [[ $EUID -eq 0 ]]; then
+    missing=()
+    need() { command -v "$1" >/dev/null || missing+=("${@:2}"); }
+    "$PYTHON" -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv ca-certificates)
+    # The etcd that hack/setup gives to users of this Debian. The tests of storage run on it too.
+    need etcd etcd-server
+    need etcdctl etcd-client
+    need kubectl kubernetes-client
+    need spin spin
+    need gcc gcc libc6-dev
+    need jq jq
+    need prometheus prometheus
+    need prometheus-alertmanager prometheus-alertmanager
+    need chromedriver chromium chromium-driver
+    need npm npm
+    need buildah buildah
+    need debootstrap debootstrap
+    need ip iproute2
+    need curl curl
+    if ((${#missing[@]})); then
+        apt-get update -qq
+        DEBIAN_FRONTEND=noninteractive apt-get install -qq -o Dpkg::Use-Pty=0 --no-install-recommends "${missing[@]}" >/dev/null
+    fi
+    npm install --global --ignore-scripts --loglevel=error axe-core@4.14.1 >/dev/null
+fi
+
+# Prints the folder with the programs of a conda-forge environment, which it creates once: conda_bin NAME PACKAGE...
+conda_bin() {
+    local prefix=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/$1
+    [[ -d $prefix/bin ]] || micromamba create --quiet --yes --prefix "$prefix" --channel conda-forge "${@:2}" >&2 || return
+    echo "$prefix/bin"
+}
+tools=(kubernetes-helm=4.2.0 flux=2.8.8 terraform=1.15.5 terraform-provider-kubernetes=3.1.0)
+deployment_tools=$(conda_bin "tools-$(cksum <<<"${tools[*]}" | cut -d' ' -f1)" "${tools[@]}")
+kube=$(conda_bin kubernetes-1.34.3 kubernetes-{server,client}=1.34.3)
+newest_python=$(conda_bin python-3.14 python=3.14)/python
+# The validator of FOCUS files needs Python 3.12. Its folder comes last, so that this Python hides no other.
+focus=$(conda_bin focus-validator-2.2.1 python=3.12 pip)
+if [[ ! -x $focus/focus-validator ]]; then
+    "$focus/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore focus-validator==2.2.1 pyarrow==21.0.0
+fi
+actionlint=$(conda_bin actionlint actionlint=1.7.12 shellcheck)
+export PATH="$deployment_tools:$PATH:$kube:$focus:$actionlint"
+if ${with_node:-true} && [[ $EUID -eq 0 ]]; then
+    # Tests take the first etcd on the PATH, which should be the one that the image ships.
+    shipped_etcd=$(tests/node/image.sh etcd)
+    PATH=$shipped_etcd:$PATH
+fi
+unset PYTHONDONTWRITEBYTECODE
+# The same order as in hack/test, so that a failure can be repeated.
+export PYTEST_ADDOPTS="${PYTEST_ADDOPTS:-} --randomly-seed=1 --durations=15"
+
+say() { echo "$0, minute $((SECONDS / 60)): $*" >&2; }
