@@ -27,6 +27,10 @@ jobs:
     needs: settings
     uses: ./.github/workflows/test.yaml
 
+  exhaustive:
+    needs: settings
+    uses: ./.github/workflows/exhaustive.yaml
+
   # This job runs build tools from PyPI, so it gets neither write permissions nor the registry's password.
   build:
     needs: settings
@@ -50,7 +54,7 @@ jobs:
         path: dist
 
   publish:
-    needs: [test, build]
+    needs: [test, exhaustive, build]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:

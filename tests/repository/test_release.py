@@ -115,3 +115,12 @@ def test_the_workflows_pass_actionlint() -> None:
     checked = run("actionlint", *map(str, (ROOT / ".github/workflows").iterdir()))
 
     assert (checked.returncode, checked.stdout) == (0, "")
+
+
+def test_the_scheduled_workflow_runs_every_exhaustive_part_that_needs_no_node() -> None:
+    workflow = yaml.safe_load((ROOT / ".github/workflows/exhaustive.yaml").read_text())
+
+    refused = run(str(ROOT / ".ci/run"), "--without-node", "--exhaustive", "unknown")
+
+    assert refused.returncode == 2
+    assert refused.stderr.endswith(f": {' '.join(workflow['jobs']['part']['strategy']['matrix']['part'])}\n")
