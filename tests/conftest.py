@@ -11,6 +11,10 @@ import hypothesis
 import pytest
 import pytest_asyncio
 
+# Makes failed assertions in helpers show their values. It only affects modules that are imported afterwards.
+# ruff: noqa: E402
+pytest.register_assert_rewrite("tests.helpers")
+
 from tests.helpers import background
 from tests.helpers.monitoring.metrics import Counted
 from tests.helpers.server.python_process import python

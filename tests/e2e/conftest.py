@@ -5,30 +5,24 @@ KUBE_BIN must be a folder with kube-apiserver, kube-controller-manager and kube-
 
 import os
 import shutil
-import ssl
-import subprocess
-import sys
-from base64 import b64decode
-from collections.abc import AsyncIterator, Iterator, Sequence
-from contextlib import closing, contextmanager
-from dataclasses import dataclass
-from functools import partial
-from http.client import HTTPSConnection
+from collections.abc import AsyncIterator, Iterator
+from contextlib import closing
 from pathlib import Path
 from uuid import uuid4
 
 import pytest
 
-from apis.group import GROUP
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.environment import (
+    Environment,
+    Served,
+    served,
+)
 from tests.helpers.kubernetes.fleet import Fleet
 from tests.helpers.kubernetes.metering import Metering
-from tests.helpers.network.pki import Pair
-from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_binding, a_core, a_profile, a_quota
-from tests.helpers.server.process import PROGRAM, ROOT, ServerProcess
 
 BINARIES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
@@ -44,68 +38,6 @@ def kube_bin() -> Path:
     return Path(folder)
 
 
-class Served(ServerProcess):
-    """A server that uses a service account of the cluster and the certificate that `register` has created."""
-
-    def __init__(
-        self,
-        directory: Path,
-        *,
-        port: int,
-        kubeconfig: Path,
-        etcd_url: str,
-        pair: Pair,
-        program: Sequence[str] = PROGRAM,
-    ) -> None:
-        super().__init__(
-            directory,
-            etcd_servers=etcd_url,
-            arguments=(
-                *("--kubeconfig", str(kubeconfig)),
-                *("--tls-cert-file", str(pair.cert), "--tls-private-key-file", str(pair.key)),
-            ),
-            program=program,
-        )
-        self.port = port
-        self.pair = pair
-
-    def served_certificate(self) -> str:
-        return ssl.get_server_certificate(("127.0.0.1", self.port))
-
-    def is_ready(self) -> bool:
-        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        tls.check_hostname = False
-        tls.verify_mode = ssl.CERT_NONE
-        try:
-            with closing(HTTPSConnection("127.0.0.1", self.port, timeout=10, context=tls)) as client:
-                client.request("GET", "/readyz")
-                return client.getresponse().status == 200
-        except OSError:
-            return False
-
-
-@dataclass(frozen=True, slots=True)
-class Environment:
-    """`replica`: a second server on the same etcd, which kube-apiserver does not know. It is not started."""
-
-    cluster: RealCluster
-    server: Served
-    replica: Served
-    etcd_url: str
-
-
-def quotaapi(cluster: RealCluster, *arguments: str) -> str:
-    done = subprocess.run(
-        [sys.executable, "-m", "quotaapi", *arguments, "--kubeconfig", str(cluster.admin)],
-        cwd=ROOT,
-        capture_output=True,
-        timeout=120,
-        check=False,
-    )
-    assert done.returncode == 0, done.stderr.decode()
-    return done.stdout.decode()
-
-
 @pytest.fixture(scope="session")
 def environment(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Environment]:
     directory = tmp_path_factory.mktemp("e2e")
@@ -115,63 +47,6 @@ def environment(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Ite
         served(cluster, directory, etcd.endpoint) as started,
     ):
         yield started
-
-
-@contextmanager
-def served(
-    cluster: RealCluster, directory: Path, etcd_url: str, program: Sequence[str] = PROGRAM
-) -> Iterator[Environment]:
-    """Registers a server with a cluster and runs it. `program` is that of a ServerProcess."""
-    port = reserved_port(cluster)
-    quotaapi(cluster, "register", "--external-name", "localhost", "--port", str(port))
-    token = cluster.kubectl("create", "token", "quotaapi", "-n", "quotaapi").stdout.decode()
-    config = cluster.kubeconfig("quotaapi", token=token.strip())
-    pair = _serving_pair(cluster, directory)
-    server, replica = (
-        Served(
-            directory / name,
-            port=at,
-            kubeconfig=config,
-            etcd_url=etcd_url,
-            pair=pair,
-            program=program,
-        )
-        for name, at in (("data", port), ("replica", reserved_port(cluster)))
-    )
-    with server:
-        for holds in (_available, _discovered, _aggregated):
-            cluster.wait(partial(holds, cluster))
-        yield Environment(cluster, server, replica, etcd_url)
-
-
-def _serving_pair(cluster: RealCluster, directory: Path) -> Pair:
-    data = cluster.get("secret", "quotaapi-serving", "-n", "quotaapi")["data"]
-    pair = Pair(directory / "tls.crt", directory / "tls.key")
-    pair.cert.write_bytes(b64decode(data["tls.crt"]))
-    pair.key.write_bytes(b64decode(data["tls.key"]))
-    return pair
-
-
-def _available(cluster: RealCluster) -> bool:
-    status = cluster.get("apiservice", f"v1beta1.{GROUP}").get("status", {})
-    return any(
-        condition["type"] == "Available" and condition["status"] == "True" for condition in status.get("conditions", ())
-    )
-
-
-def _discovered(cluster: RealCluster) -> bool:
-    """kube-apiserver updates its aggregated discovery and OpenAPI asynchronously."""
-    names = cluster.kubectl("api-resources", f"--api-group={GROUP}", "-o", "name", check=False)
-    explained = cluster.kubectl("explain", f"shoots.{GROUP}", check=False)
-    return b"shoots" in names.stdout and explained.returncode == 0
-
-
-def _aggregated(cluster: RealCluster) -> bool:
-    """A controller aggregates the registered roles into those of the cluster one by one. Until then, a role's
-    rules are null.
-    """
-    found = (cluster.get("clusterrole", role)["rules"] or () for role in ("view", "edit", "admin"))
-    return all(any(GROUP in rule.get("apiGroups", ()) for rule in rules) for rules in found)
 
 
 @pytest.fixture

@@ -1,44 +1,15 @@
 """Upgrades of the chart with the real Helm. No pod runs, since the cluster has no kubelet."""
 
-import os
-import shlex
-import shutil
-import subprocess
 from collections.abc import Iterator
-from tempfile import TemporaryDirectory
 
 import pytest
 
-from hack.generate_chart import CHART, TEMPLATE
 from tests.helpers.documented import example
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.helm import RELEASE, UPGRADE, run_helm
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
-
-RELEASE = "quotaapi hack/helm-chart -n quotaapi --no-hooks"
-"""Without a kubelet, the Jobs of the chart's hooks would never finish."""
-UPGRADE = f"helm upgrade {RELEASE} --reset-then-reuse-values"
 INSTALLED = ["--etcd-servers=https://a:2379,https://b:2379", "--etcd-prefix=/mine"]
-
-
-def run(cluster: RealCluster, command: str) -> str:
-    """Runs a Helm command, and returns its error, or an empty string if it succeeds.
-
-    The chart lacks the roles and the Service, because uninstalling would take them from the server that all
-    tests share.
-    """
-    with TemporaryDirectory() as folder:
-        shutil.copytree(CHART, f"{folder}/hack/helm-chart", ignore=shutil.ignore_patterns(TEMPLATE.name))
-        done = subprocess.run(
-            shlex.split(command),
-            cwd=folder,
-            env={**os.environ, "KUBECONFIG": str(cluster.admin)},
-            capture_output=True,
-            text=True,
-            timeout=120,
-            check=False,
-        )
-    return done.stderr if done.returncode else ""
 
 
 def deployed(cluster: RealCluster) -> tuple[str, list[str]]:
@@ -52,16 +23,16 @@ def deployed(cluster: RealCluster) -> tuple[str, list[str]]:
 def installed(cluster: RealCluster) -> Iterator[None]:
     values = "etcd.servers={https://a:2379,https://b:2379},etcd.prefix=/mine,backup.claim=snapshots"
     # The test of certificate renewal leaves objects of the same names.
-    assert run(cluster, f"helm install {RELEASE} --take-ownership --set {values}") == ""
+    assert run_helm(cluster, f"helm install {RELEASE} --take-ownership --set {values}") == ""
     yield
-    assert run(cluster, "helm uninstall quotaapi -n quotaapi --no-hooks") == ""
+    assert run_helm(cluster, "helm uninstall quotaapi -n quotaapi --no-hooks") == ""
 
 
 @pytest.mark.usefixtures("installed")
 def test_the_documented_upgrade_keeps_the_store(cluster) -> None:
     documented = example("docs/tasks/upgrade.md", "helm-upgrade")
 
-    assert run(cluster, documented.replace("--wait", "--no-hooks")) == ""
+    assert run_helm(cluster, documented.replace("--wait", "--no-hooks")) == ""
     assert deployed(cluster) == ("quotaapi:0.2.0", INSTALLED)
 
 
@@ -78,12 +49,12 @@ def test_the_charts_etcd_keeps_its_size(cluster: RealCluster) -> None:
         }
     )
     try:
-        assert run(cluster, install) == ""
+        assert run_helm(cluster, install) == ""
 
-        assert run(cluster, UPGRADE) == ""
-        assert "etcd.members is 1 and cannot" in run(cluster, f"{UPGRADE} --set etcd.members=3")
+        assert run_helm(cluster, UPGRADE) == ""
+        assert "etcd.members is 1 and cannot" in run_helm(cluster, f"{UPGRADE} --set etcd.members=3")
         egress = cluster.get("networkpolicy", "quotaapi", "-n", "quotaapi")["spec"]["egress"]
         assert 16443 in [port["port"] for rule in egress for port in rule["ports"]]
     finally:
-        run(cluster, "helm uninstall quotaapi -n quotaapi --no-hooks")
+        run_helm(cluster, "helm uninstall quotaapi -n quotaapi --no-hooks")
         cluster.kubectl("delete", "endpointslice", "kubernetes", "-n", "default")

@@ -3,9 +3,8 @@
 import pytest
 
 from quotaapi.cli.register.roles import cluster_roles
-from tests.e2e.test_roles import Hands, hands
 from tests.helpers.kubernetes.cluster import Object, RealCluster
-from tests.helpers.kubernetes.people import person, refusal, user_with_role, wait_allowed
+from tests.helpers.kubernetes.people import Hands, hands, person, refusal, user_with_role, wait_allowed
 from tests.helpers.objects.builders import a_claim, a_core, a_meter, a_metered_claim, a_metered_cluster
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

@@ -7,8 +7,8 @@ from itertools import count
 import pytest
 
 from apis.meta.encoding.codec import decode_json, encode_yaml
-from tests.e2e.conftest import quotaapi
 from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import quotaapi
 from tests.helpers.kubernetes.people import refusal, wait_allowed
 from tests.helpers.objects.builders import a_core, a_quota, a_shoot
 

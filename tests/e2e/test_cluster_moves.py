@@ -20,10 +20,10 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.clock import utc_now
 from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.types.quantity import nanos_of
-from tests.e2e.conftest import served
 from tests.helpers.clients.api import have
 from tests.helpers.etcd.inspection import Backup, assert_exact, current_revision, running_etcd
 from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import served
 from tests.helpers.meter import process as meter_harness
 from tests.helpers.meter.process import MeterProcess
 from tests.helpers.objects.builders import a_claim, a_core, a_meter, a_quota

@@ -12,7 +12,7 @@ from apis.group import GROUP
 from tests.helpers.clients.kubectl import minor_version
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.people import DEFINITIONS, allow_everywhere, user_with_role, wait_allowed
-from tests.helpers.kubernetes.workplace import Workplace, require
+from tests.helpers.kubernetes.workplace import FLUX_APPLY, Workplace, require, write_kustomization
 from tests.helpers.objects.builders import a_binding, a_core, a_profile, a_quota, a_shoot
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -20,12 +20,6 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 CROSS = "CrossSecretBinding"
 APPLYSET_MINOR = 27
 KUSTOMIZATIONS = "kustomizations.kustomize.toolkit.fluxcd.io"
-
-FLUX_APPLY = "flux install --components=source-controller --manifests"
-"""Applies a kustomization with Flux's applier: a dry run of all objects, then the writes.
-
-The command first looks for Flux's CustomResourceDefinitions, and finally waits for the component's Deployment.
-"""
 
 
 @pytest.fixture
@@ -47,11 +41,6 @@ def sponsors_set(namespace: str, *, kind: str = CROSS, annotated: bool = True, c
         binding["metadata"]["annotations"] = {ALLOW_MISSING: "true"}
     quota = a_quota(namespace=namespace, metrics={"cpu": cpu}, days=14)
     return [a_core("Secret", "account", namespace), quota, binding]
-
-
-def write_kustomization(user: Workplace, name: str, *objects: Object) -> None:
-    user.write(f"{name}/objects.yaml", *objects)
-    user.write(f"{name}/kustomization.yaml", {"resources": ["objects.yaml"]})
 
 
 def write_chart(user: Workplace, kind: str, *, annotated: bool) -> None:

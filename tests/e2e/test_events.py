@@ -9,8 +9,8 @@ from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.group import GROUP
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from tests.e2e.conftest import Environment
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.objects.builders import a_shoot, a_worker
 
 pytestmark = pytest.mark.e2e

@@ -12,12 +12,12 @@ import pytest
 
 from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.unstructured import text_at
-from tests.e2e.conftest import served
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.environment import served
 from tests.helpers.kubernetes.metering import Metering, Team, create_pod
 from tests.helpers.objects.builders import a_meter, a_pod
 from tests.helpers.waiting import until

@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 from quotaapi.cli.join.member import LABEL
-from tests.e2e.conftest import Environment
 from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.fleet import Fleet
 from tests.helpers.kubernetes.people import wait_allowed
 from tests.helpers.objects.builders import a_core, a_meter, a_metered_claim, a_metered_cluster

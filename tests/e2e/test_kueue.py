@@ -25,8 +25,6 @@ from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT
 from quotaapi.kube.kueue import WEBHOOK_NAME, workloads_path
 from quotaapi.meter.eviction.pod_api import EVICTED, NOTICE
 from quotaapi.meter.kueue.activation import INCOMPLETE, REACTIVATED, WAITING
-from tests.e2e.conftest import Environment, served
-from tests.e2e.test_chart_upgrade import run
 from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd
@@ -34,6 +32,8 @@ from tests.helpers.facts import mentions
 from tests.helpers.fakes.kueue import FakeKueue, conditions_of, holds
 from tests.helpers.kubernetes.batch_team import GPU, METERED, BatchTeam, is_labelled, is_released, is_waiting
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.environment import Environment, served
+from tests.helpers.kubernetes.helm import run_helm
 from tests.helpers.kubernetes.metering import Metering, a_definition
 from tests.helpers.kubernetes.people import wait_allowed
 from tests.helpers.meter.process import MeterProcess
@@ -133,7 +133,7 @@ rich = pytest.fixture(a_team, name="rich")
 
 
 def in_shell(cluster: RealCluster, script: str) -> None:
-    assert run(cluster, shlex.join(["sh", "-c", script])) == ""
+    assert run_helm(cluster, shlex.join(["sh", "-c", script])) == ""
 
 
 def show_to_all(meters: list[MeterProcess], cluster: RealCluster, workload: Object) -> None:

@@ -9,7 +9,8 @@ import pytest
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.metering import Metering
-from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.objects.builders import a_core
+from tests.helpers.objects.devices import a_consumer, a_dra
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -17,10 +18,6 @@ CLASSES = ("large", "small")
 DEVICES = {name: f"{name}.deviceclass.resource.k8s.io/devices" for name in CLASSES}
 LIMITS = dict.fromkeys((*DEVICES.values(), f"count/{RESOURCE_CLAIMS}"), "10k")
 CLAIMS = 16
-
-
-def a_dra(kind: str, name: str, namespace: str = "", **spec: object) -> Object:
-    return a_core(kind, name, namespace, spec=spec) | {"apiVersion": "resource.k8s.io/v1"}
 
 
 @pytest.fixture
@@ -58,14 +55,6 @@ def random_requests(pick: random.Random, number: int) -> list[Object]:
         [{"exactly": some("small", 3)}, {"firstAvailable": first_available}],
     ]
     return [request | {"name": f"r{n}"} for n, request in enumerate(choices[number % len(choices)])]
-
-
-def a_consumer(name: str, namespace: str, claim: str) -> Object:
-    pod = a_pod(name, namespace)
-    pod["spec"]["resourceClaims"] = [{"name": "devices", "resourceClaimName": claim}]
-    pod["spec"]["tolerations"] = [{"operator": "Exists"}]  # No kubelet makes the nodes ready.
-    pod["spec"]["terminationGracePeriodSeconds"] = 0
-    return pod
 
 
 @pytest.mark.usefixtures("hardware")

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.conftest import Served, served
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.inspection import assert_exact, most_keys, running_etcd
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import Served, served
 from tests.helpers.kubernetes.metering import Metering, Team, pods_in
 from tests.helpers.meter.process import MeterProcess
 from tests.helpers.objects.builders import a_pod

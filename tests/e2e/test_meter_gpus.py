@@ -10,11 +10,11 @@ import pytest
 from admission.quota.model.usage import decode
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.unstructured import at
-from tests.e2e.test_meter_devices import a_consumer, a_dra
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.metering import Metering, Team, create_pod, pods_in
 from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.objects.devices import a_consumer, a_dra
 from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]

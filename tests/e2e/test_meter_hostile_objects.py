@@ -1,14 +1,13 @@
 """What one team has stored must not blind, stall or kill the meter for the others."""
 
-import re
 from io import BytesIO
-from pathlib import Path
 
 import pytest
 
 from apis.meta.encoding.codec import encode
 from tests.helpers.kubernetes.metering import a_definition, create_pod, pods_in
 from tests.helpers.objects.builders import a_pod
+from tests.helpers.server.process import peak_bytes
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -38,12 +37,6 @@ def a_large_widget(name: str) -> bytes:
     widget = {"apiVersion": "example.com/v1", "kind": WIDGETS[:-1].title(), "metadata": metadata}
     spec = b'[%s%s,"%s"]' % (b"[" * 5000, b"]" * 5000, b"x" * 390_000)
     return encode(widget | {"spec": "SPEC"}).replace(b'"SPEC"', spec)
-
-
-def peak_bytes(pid: int) -> int:
-    found = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())
-    assert found is not None
-    return int(found[1]) * 1024
 
 
 async def test_a_meter_starts_among_hostile_objects_and_releases_quota(cluster, metering, api) -> None:

@@ -6,9 +6,8 @@ from pathlib import Path
 import pytest
 
 from quotaapi.meter.installation.configuration import NAME
-from tests.e2e.test_chart_upgrade import RELEASE, UPGRADE, run
-from tests.e2e.test_meter_process import create
-from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.cluster import RealCluster, try_create
+from tests.helpers.kubernetes.helm import RELEASE, UPGRADE, run_helm
 from tests.helpers.kubernetes.metering import WEBHOOKS, Metering
 from tests.helpers.kubernetes.people import RBAC, person, refusal, wait_allowed
 from tests.helpers.meter.process import MeterProcess
@@ -36,10 +35,10 @@ def a_reader(name: str, resources: list[str]) -> dict[str, object]:
 def turn_off(cluster: RealCluster) -> Iterator[Callable[[], str]]:
     """Installs the meter, and yields a function that removes only it."""
     install, remove, clean_up = HELM
-    assert run(cluster, install) == ""
-    yield lambda: run(cluster, remove)
-    run(cluster, remove)
-    assert run(cluster, clean_up) == ""
+    assert run_helm(cluster, install) == ""
+    yield lambda: run_helm(cluster, remove)
+    run_helm(cluster, remove)
+    assert run_helm(cluster, clean_up) == ""
 
 
 def start_as_its_pod(cluster: RealCluster, metering: Metering) -> tuple[MeterProcess, Path]:
@@ -66,7 +65,7 @@ def test_the_shipped_rights_suffice_and_removal_leaves_nothing(cluster, turn_off
     meter, config = start_as_its_pod(cluster, metering)
     metering.enforce(team.meter())
     cluster.apply(a_pod("one", team.namespaces[0]))
-    assert "exceeded quota" in refusal(create(cluster, a_pod("two", team.namespaces[0])))
+    assert "exceeded quota" in refusal(try_create(cluster, a_pod("two", team.namespaces[0])))
     for target in (f"{WEBHOOKS}/other", "secrets/other", "secrets"):
         asked = ("auth", "can-i", "create", target, "-n", "quotaapi")
         assert cluster.kubectl(*asked, config=config, check=False).stdout.strip() == b"no"

@@ -3,7 +3,6 @@
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count
-from subprocess import CompletedProcess
 from urllib.parse import urlsplit
 
 import pytest
@@ -13,17 +12,13 @@ from apis.meta.encoding.codec import encode
 from quotaapi.meter.installation.configuration import NAME
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
-from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.cluster import Object, RealCluster, try_create
 from tests.helpers.kubernetes.metering import WEBHOOKS
 from tests.helpers.kubernetes.people import refusal
 from tests.helpers.meter.process import run_meter
 from tests.helpers.objects.builders import a_core, a_meter, a_pod
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
-
-
-def create(cluster: RealCluster, obj: Object, *more: str) -> CompletedProcess[bytes]:
-    return cluster.kubectl("create", "-f", "-", *more, stdin=encode(obj), check=False)
 
 
 def meter_webhooks(cluster: RealCluster) -> list[Object]:
@@ -83,7 +78,7 @@ def test_a_webhook_that_is_edited_or_deleted_is_repaired(cluster, metering) -> N
 
     # kube-apiserver loads a configuration some time after it has stored it.
     pod = a_pod("one", team.namespaces[0])
-    cluster.wait(lambda: b"exceeded quota" in create(cluster, pod, "--dry-run=server").stderr)
+    cluster.wait(lambda: b"exceeded quota" in try_create(cluster, pod, "--dry-run=server").stderr)
     metering.enforce(team.meter(action="Observe"))
     cluster.wait(lambda: NAME.encode() not in cluster.kubectl("get", WEBHOOKS).stdout)
 
@@ -114,16 +109,16 @@ def test_without_a_meter_only_requests_that_may_cost_more_are_refused(cluster: R
 
     meter.kill9()
 
-    assert "failed calling webhook" in refusal(create(cluster, a_pod("new", here)))
+    assert "failed calling webhook" in refusal(try_create(cluster, a_pod("new", here)))
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "old", "uid": "1"}
     for change in (
         {"data": {"a": "b"}},
         {"metadata": {"ownerReferences": [owner]}},
     ):
         assert "failed calling webhook" in patch("configmap/old", change)
-    assert create(cluster, a_core("Secret", "new", here)).returncode == 0
+    assert try_create(cluster, a_core("Secret", "new", here)).returncode == 0
     for own in ("kube-system", "quotaapi"):
-        assert create(cluster, a_pod("new", own), "--dry-run=server").returncode == 0
+        assert try_create(cluster, a_pod("new", own), "--dry-run=server").returncode == 0
     for target in ("pod/old", "pvc/old"):
         assert patch(target, {"metadata": {"labels": {"a": "b"}, "annotations": {"a": "b"}}}) == ""
     cluster.kubectl("delete", "pod/old", "configmap/old", "-n", here, "--wait=false")
@@ -154,7 +149,7 @@ def test_a_rolling_restart_fails_no_create(cluster, metering) -> None:
         found = []
         while not done.is_set():
             pods = [a_pod(f"pod-{next(numbers)}", team.namespaces[0]) for _ in range(10)]
-            found.append(create(cluster, {"apiVersion": "v1", "kind": "List", "items": pods}))
+            found.append(try_create(cluster, {"apiVersion": "v1", "kind": "List", "items": pods}))
         return [result.stderr for result in found if result.returncode]
 
     with ThreadPoolExecutor() as pool:
@@ -204,5 +199,5 @@ def test_a_quota_says_that_it_is_not_enforced_in_an_excluded_namespace(cluster: 
 
     cluster.wait(lambda: enforced().get("reason") == "NamespacesNotMetered")
     assert mentions(enforced()["message"], excluded)
-    assert create(cluster, a_pod("new", excluded)).returncode == 0
-    assert "exceeded quota" in refusal(create(cluster, a_pod("new", limited)))
+    assert try_create(cluster, a_pod("new", excluded)).returncode == 0
+    assert "exceeded quota" in refusal(try_create(cluster, a_pod("new", limited)))

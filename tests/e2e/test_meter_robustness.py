@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from apis.garden.v1beta1.metering.meter_status import ready_condition
-from tests.e2e.conftest import served
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.etcd.inspection import Backup, running_etcd
 from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import served
 from tests.helpers.kubernetes.metering import Metering, a_deployment, create_pod
 from tests.helpers.objects.builders import a_core, a_meter, a_pod, restored
 from tests.helpers.waiting import until

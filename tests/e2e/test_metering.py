@@ -7,9 +7,9 @@ import pytest
 
 from tests.helpers.clients.api import Api
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.meter.billing_suite import TestBilling
 from tests.helpers.meter.metered_cluster import MeteredCluster
-from tests.integration.meter.test_billing import TestBilling
-from tests.integration.meter.test_metering import TestMetering
+from tests.helpers.meter.metering_suite import TestMetering
 
 __all__ = ["TestBilling", "TestMetering"]
 

@@ -2,15 +2,11 @@
 
 import pytest
 
-from tests.e2e.conftest import Served
-from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.cluster import is_namespace_gone
+from tests.helpers.kubernetes.environment import Served
 from tests.helpers.objects.builders import a_core, a_quota
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
-
-
-def is_gone(cluster: RealCluster, name: str) -> bool:
-    return not cluster.kubectl("get", "namespace", name, "--ignore-not-found").stdout
 
 
 @pytest.mark.exhaustive
@@ -28,7 +24,7 @@ def test_no_namespace_finishes_deleting_until_the_server_is_back(cluster, server
         server.start()
         cluster.kubectl(*available, "--for=condition=Available")
 
-    cluster.wait(lambda: is_gone(cluster, "unrelated"))
+    cluster.wait(lambda: is_namespace_gone(cluster, "unrelated"))
 
 
 def test_orphaned_objects_go_if_their_namespace_is_created_and_deleted_again(cluster) -> None:
@@ -39,7 +35,7 @@ def test_orphaned_objects_go_if_their_namespace_is_created_and_deleted_again(clu
     # Without its finalizer, the namespace goes and leaves the object behind, as a restore does.
     finalize = ("replace", "--raw", "/api/v1/namespaces/orphaned/finalize", "-f", "-")
     cluster.kubectl(*finalize, stdin=b'{"metadata": {"name": "orphaned"}}')
-    cluster.wait(lambda: is_gone(cluster, "orphaned"))
+    cluster.wait(lambda: is_namespace_gone(cluster, "orphaned"))
     quotas = ("quotas.garden.sapcloud.io", "-n", "orphaned")
     assert len(cluster.get(*quotas)["items"]) == 1
 

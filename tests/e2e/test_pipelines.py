@@ -14,10 +14,10 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 import yaml
 
-from tests.e2e.conftest import Served
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import Served
 from tests.helpers.kubernetes.metering import Metering
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_core, a_meter, a_pod

@@ -1,14 +1,12 @@
 """The rights of each role as described in docs/tasks/roles.md, tested with users who only have that role."""
 
-from pathlib import Path
-
 import pytest
 
 from apis.garden.v1beta1.register import RESOURCES
-from apis.meta.encoding.codec import encode, encode_yaml
+from apis.meta.encoding.codec import encode
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
-from tests.helpers.kubernetes.people import person, refusal, user_with_role, wait_allowed
+from tests.helpers.kubernetes.people import Hands, hands, person, refusal, user_with_role, wait_allowed
 from tests.helpers.objects.builders import (
     a_binding,
     a_core,
@@ -26,32 +24,6 @@ READ_IN_A_NAMESPACE = [
     resource.group_resource for resource in RESOURCES if resource.namespaced and "list" in resource.verbs
 ]
 MAY_NOT = "cannot {} resource"
-
-
-class Hands:
-    """Runs kubectl as a user in a namespace. Methods return the error message, or an empty string on success."""
-
-    def __init__(self, cluster: RealCluster, who: Path, namespace: str) -> None:
-        self._cluster = cluster
-        self._who = who
-        self._namespace = namespace
-
-    def __call__(self, *arguments: str, stdin: bytes = b"") -> str:
-        done = self._cluster.kubectl(*arguments, "-n", self._namespace, config=self._who, stdin=stdin, check=False)
-        return "" if done.returncode == 0 else done.stderr.decode()
-
-    def create(self, obj: Object) -> str:
-        return self("create", "-f", "-", stdin=encode_yaml(obj))
-
-    def replace(self, obj: Object) -> str:
-        return self("replace", "-f", "-", stdin=encode_yaml(obj))
-
-    def label(self, what: str) -> str:
-        return self("label", "--overwrite", what, "tried=it")
-
-
-def hands(cluster: RealCluster, namespace: str, role: str) -> Hands:
-    return Hands(cluster, user_with_role(cluster, namespace, role, f"{role}-{namespace}"), namespace)
 
 
 def a_private_binding(namespace: str) -> Object:

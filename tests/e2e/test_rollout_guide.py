@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 
 from apis.meta.encoding.codec import decode_json, decode_yaml_stream, encode
-from tests.e2e.conftest import served
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import served
 from tests.helpers.kubernetes.metering import a_deployment
 from tests.helpers.meter.process import MeterProcess
 from tests.helpers.objects.builders import a_core, a_meter, a_metered_cluster, a_pod

@@ -14,11 +14,11 @@ import pytest_asyncio
 
 from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.meta.encoding.codec import encode
-from tests.e2e.conftest import Environment
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.inspection import assert_exact
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.people import refusal, user_with_role, wait_allowed
 from tests.helpers.objects.builders import a_binding, a_core, a_meter, a_quota, a_shoot
 from tests.helpers.waiting import until

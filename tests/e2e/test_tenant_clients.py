@@ -7,12 +7,10 @@ from pathlib import Path
 import pytest
 
 from apis.group import GROUP
-from tests.e2e.test_deployment_tools import FLUX_APPLY, write_kustomization
-from tests.e2e.test_namespace_deletion import is_gone
 from tests.helpers.clients.api import Api
-from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.cluster import Object, RealCluster, is_namespace_gone
 from tests.helpers.kubernetes.people import DEFINITIONS, allow_everywhere, user_with_role, wait_allowed
-from tests.helpers.kubernetes.workplace import Workplace, require
+from tests.helpers.kubernetes.workplace import FLUX_APPLY, Workplace, require, write_kustomization
 from tests.helpers.objects.builders import a_claim, a_core
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -131,5 +129,5 @@ async def test_a_namespace_with_1000_claims_is_deleted(cluster, api, namespace) 
 
     cluster.kubectl("delete", "namespace", namespace, "--wait=false")
 
-    cluster.wait(lambda: is_gone(cluster, namespace))
+    cluster.wait(lambda: is_namespace_gone(cluster, namespace))
     assert await api.items("QuotaClaim", namespace) == []

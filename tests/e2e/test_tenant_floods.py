@@ -16,17 +16,17 @@ import pytest
 from apis.group import GROUP
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
-from tests.e2e.conftest import Environment, served
-from tests.e2e.test_meter_hostile_objects import peak_bytes
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.etcd.inspection import database_bytes, running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.environment import Environment, served
 from tests.helpers.kubernetes.floods import FLOODS, Attacker, padded_children, padded_requests
 from tests.helpers.kubernetes.metering import Metering, Team, create_pod
 from tests.helpers.kubernetes.people import RBAC, wait_allowed
 from tests.helpers.network.balancer import Balancer
 from tests.helpers.objects.builders import a_meter, a_pod, a_quota, an_object
 from tests.helpers.server.chart import rendered
+from tests.helpers.server.process import peak_bytes
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 

@@ -4,7 +4,6 @@ etcd's history, the server's metrics and its log outlast a test. A module that m
 overrides `server`. A test that stops a server, or damages or compacts the store, must not use the shared one.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -12,25 +11,10 @@ import pytest
 import pytest_asyncio
 
 from tests.helpers.clients.api import Api
+from tests.helpers.clients.cleanup import empty
 from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.server.process import ServerProcess
-from tests.helpers.waiting import until
-
-EMPTYING_ORDER = (
-    "Meter",
-    "MeteredCluster",
-    "QuotaRequest",
-    "QuotaClaim",
-    "Shoot",
-    "CrossSecretBinding",
-    "PrivateSecretBinding",
-    "SecretBinding",
-    "Quota",
-    "ShootLimitRange",
-    "CloudProfile",
-)
-"""Objects that refer to others come first."""
 
 
 def _server(etcd: EtcdProcess, directory: Path) -> ServerProcess:
@@ -85,20 +69,6 @@ async def api(server: ServerProcess) -> AsyncIterator[Api]:
         client = Api(session)
         yield client
         await empty(client)
-
-
-async def empty(api: Api) -> None:
-    """Deletes all objects, and waits for those that a controller has to release."""
-
-    async def is_empty() -> bool:
-        left = False
-        for kind in EMPTYING_ORDER:
-            if objects := await api.items(kind):
-                await asyncio.gather(*map(api.delete_object, objects))
-                left = left or bool(await api.items(kind))
-        return not left
-
-    await until(is_empty, seconds=120)
 
 
 @pytest.fixture

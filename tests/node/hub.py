@@ -9,10 +9,10 @@ import sys
 from contextlib import closing
 from pathlib import Path
 
-from tests.e2e.conftest import quotaapi, served
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.clusters_guide import write_contexts
+from tests.helpers.kubernetes.environment import quotaapi, served
 from tests.helpers.kubernetes.metering import Metering
 from tests.helpers.network.balancer import Balancer
 from tests.helpers.network.pki import SERVICE_NAMES

@@ -7,12 +7,13 @@ import pytest
 from tests.conformance.api.deviations import DEVIATIONS
 from tests.conformance.api.playback import play
 from tests.conformance.api.scenarios import SCENARIOS
-from tests.conformance.api.transcript import differences, recorded
+from tests.conformance.api.transcript import differences
+from tests.helpers.objects.recorded_responses import recorded_responses
 from tests.helpers.server.process import ServerProcess
 
 pytestmark = pytest.mark.integration
 
-EXPECTED = recorded()
+EXPECTED = recorded_responses()
 
 
 @pytest.fixture(scope="module")

@@ -3,14 +3,10 @@
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
-from apis.meta.encoding.codec import decode_json
 from apis.meta.fieldmanager.managed_fields import in_order
 from apis.meta.values import Object
-
-RECORDED = Path(__file__).with_name("kube-apiserver.json")
 
 _ABSENT = "<absent>"
 _TIMES = ("creationTimestamp", "deletionTimestamp", "time")
@@ -22,12 +18,6 @@ _VOLATILE_TEXTS = (
     (r"(?<=too old resource version: )\d+ \(\d+", "<rv>"),
     (r"(?<=Too large resource version: )\d+, current: \d+", "<rv>"),
 )
-
-
-def recorded() -> dict[str, list[Object]]:
-    """Returns kube-apiserver's transcript of each scenario."""
-    transcripts: dict[str, list[Object]] = decode_json(RECORDED.read_bytes()).value
-    return transcripts
 
 
 def normalized(transcript: list[Object], namespace: str) -> list[Object]:

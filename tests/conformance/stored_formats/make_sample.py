@@ -13,9 +13,9 @@ import orjson
 
 from quotaapi.__main__ import main
 from storage.etcd.records import FORMAT
-from tests.conformance.stored_formats.samples import DIRECTORY, dump_store, read_answers
 from tests.conformance.stored_formats.story import NAMESPACES, START, tell_story
 from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.etcd.samples import DIRECTORY, dump_store, read_answers
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.server.timed_installation import timed_installation
 

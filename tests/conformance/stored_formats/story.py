@@ -13,9 +13,9 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims.claim_format import RESERVATIONS, claim_name, reservations_annotation
 from quotaapi.meter.claims.rule import AdmittedRequest, Version
-from tests.conformance.stored_formats.samples import NOW
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.etcd.inspection import current_revision
+from tests.helpers.etcd.samples import NOW
 from tests.helpers.meter.cluster_reports import report_entries
 from tests.helpers.objects import builders
 from tests.helpers.server.set_clock import SetClock

@@ -42,7 +42,7 @@ from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims import claim_format
 from quotaapi.quotaserver.workloads.records import read_workloads
 from storage.etcd import records
-from tests.conformance.stored_formats.samples import exported_records, sample_folders, stored_pairs
+from tests.helpers.etcd.samples import exported_records, sample_folders, stored_pairs
 
 SAMPLE = sample_folders()[-1]
 RECORDS = {record.key: record for record in exported_records(SAMPLE)}

@@ -9,7 +9,7 @@ from apis.garden.storage_keys import HEARTBEATS
 from apis.meta.storage.record import Header, Record
 from quotaapi.cli.transfer.format_5 import convert
 from storage.etcd import wire
-from tests.conformance.stored_formats.samples import DIRECTORY, NOW
+from tests.helpers.etcd.samples import DIRECTORY, NOW
 
 
 def sample_with_clusters(**ready: str) -> Iterator[Record]:

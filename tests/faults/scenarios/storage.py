@@ -15,7 +15,7 @@ from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS
 from apis.meta.storage.keys import INTERNAL, UNCACHED
 from tests.faults.load import Load
 from tests.faults.rig import Bounds, one_etcd, rig
-from tests.helpers.etcd.filling import call
+from tests.helpers.etcd.filling import call, compact
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.waiting import until
 
@@ -95,14 +95,6 @@ async def keys(etcd_url: str) -> list[str]:
 
 def _base64(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
-
-
-async def compact(etcd_url: str, revision: int = 0) -> None:
-    """Compact etcd to `revision` (0: the newest)."""
-    if not revision:
-        newest = await call(etcd_url, "kv/range", {"key": "AA=="})
-        revision = newest["header"]["revision"]  # type: ignore[call-overload]  # an object inside
-    await call(etcd_url, "kv/compaction", {"revision": revision, "physical": True})
 
 
 async def backup_is_restored(bounds: Bounds) -> None:

@@ -8,9 +8,9 @@ from apis.garden.storage_keys import parse_object_key, resource_prefix
 from storage.interface import RawEvent
 from tests.faults.informer import Change, Informer, caught_up
 from tests.faults.rig import LARGE_DATABASE, Bounds, one_etcd, rig
-from tests.faults.scenarios.storage import compact
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.filling import compact
 from tests.helpers.objects.builders import a_shoot
 from tests.helpers.waiting import until
 

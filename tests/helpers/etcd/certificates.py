@@ -1,7 +1,10 @@
-"""Certificates for these tests' servers and clients, made with openssl."""
+"""An etcd that serves TLS, and certificates for it and its clients."""
 
 import subprocess
 from pathlib import Path
+
+from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.network.ports import reserved_port
 
 
 def make_certificates(directory: Path) -> None:
@@ -20,3 +23,19 @@ def make_certificates(directory: Path) -> None:
             *("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.crt", "-CAkey", "ca.key"),
             *("-CAcreateserial", "-out", f"{name}.crt", "-extfile", "ext"),
         )
+
+
+class TlsEtcd(EtcdProcess):
+    def __init__(self, directory: Path, certificates: Path, ask_clients: bool) -> None:
+        port = reserved_port()
+        self.url = f"https://127.0.0.1:{port}"
+        arguments = [
+            f"--listen-client-urls={self.url}",
+            f"--advertise-client-urls={self.url}",
+            f"--cert-file={certificates / 'server.crt'}",
+            f"--key-file={certificates / 'server.key'}",
+        ]
+        if ask_clients:
+            arguments += ["--client-cert-auth", f"--trusted-ca-file={certificates / 'ca.crt'}"]
+        binary = next(iter(BINARIES.values()))
+        super().__init__(directory, binary=binary, arguments=tuple(arguments))

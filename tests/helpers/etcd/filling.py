@@ -44,3 +44,11 @@ async def call(etcd_url: str, method: str, body: dict[str, object]) -> dict[str,
         found: dict[str, list[dict[str, str]]] = await answer.json(content_type=None)
         assert answer.status == 200 or "compacted" in str(found), found
         return found
+
+
+async def compact(etcd_url: str, revision: int = 0) -> None:
+    """Compact etcd to `revision` (0: the newest)."""
+    if not revision:
+        newest = await call(etcd_url, "kv/range", {"key": "AA=="})
+        revision = newest["header"]["revision"]  # type: ignore[call-overload]  # an object inside
+    await call(etcd_url, "kv/compaction", {"revision": revision, "physical": True})

@@ -2,8 +2,9 @@
 
 import asyncio
 import math
+import selectors
 from dataclasses import dataclass
-from typing import Self
+from typing import Any, Self
 
 import pytest
 
@@ -32,3 +33,26 @@ class Clock:
         await idle()
         self.now += seconds
         await idle()
+
+
+class VirtualTime(selectors.SelectSelector):
+    """Skips ahead to the next timer instead of waiting, so that rates don't depend on the speed of the machine."""
+
+    seconds = 0.0
+
+    def select(self, timeout: float | None = None) -> list[Any]:
+        self.seconds += timeout or 0
+        return super().select(0)
+
+
+class VirtualLoop(asyncio.SelectorEventLoop):
+    def __init__(self) -> None:
+        self.virtual = VirtualTime()
+        super().__init__(self.virtual)
+
+    def time(self) -> float:
+        return self.virtual.seconds
+
+
+def loop_time() -> float:
+    return asyncio.get_running_loop().time()

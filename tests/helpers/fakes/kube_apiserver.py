@@ -1,7 +1,7 @@
 """A fake kube-apiserver with just the features that a meter needs: in-memory objects, lists, watches and
 validating webhooks.
 
-The tests in `tests/integration/meter/test_metering.py` also run against a real kube-apiserver, in
+The tests in `tests/helpers/meter/metering_suite.py` also run against a real kube-apiserver, in
 `tests/e2e/test_metering.py`. That keeps this fake accurate, so don't add behaviour here that those tests
 don't cover.
 

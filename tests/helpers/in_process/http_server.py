@@ -15,7 +15,7 @@ from prometheus_client import CollectorRegistry
 
 from apis.garden.v1beta1.register import API_GROUP, CLOUD_PROFILE, QUOTA, QUOTA_USAGE
 from apis.meta.user import UserInfo
-from quotaapi.apiserver.auth.interface import Authorizer, authenticated
+from quotaapi.apiserver.auth.interface import AuthorizationAttributes, Authorizer, Decision, authenticated
 from quotaapi.apiserver.auth.peer_certificates import ClientCertificateAuthenticator, PeerVerifier
 from quotaapi.apiserver.auth.stand_alone import AllowAuthenticated
 from quotaapi.apiserver.auth.token_file import TokenFileAuthenticator, _digest
@@ -163,3 +163,12 @@ async def lines_of(answer: aiohttp.ClientResponse, number: int) -> Sequence[byte
     """Reads the next `number` events from a watch response, as raw lines."""
     async with asyncio.timeout(5):
         return [await answer.content.readline() for _ in range(number)]
+
+
+class Permissive:
+    """Allows everything, but only exempts users from the tenant limits once `exempts` is set."""
+
+    exempts = False
+
+    async def authorize(self, user: UserInfo, attributes: AuthorizationAttributes) -> Decision:
+        return Decision(allowed=self.exempts or attributes.verb != "bypass")

@@ -15,7 +15,10 @@ from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.errors import StatusError
-from apis.meta.storage.transaction import Committed, TransactionConflict
+from apis.meta.storage.transaction import (
+    Committed,
+    TransactionConflict,
+)
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.quotaserver.lookups import CacheReferenceIndex
@@ -25,6 +28,7 @@ from storage.stack import Stack, build
 from tests.helpers.etcd.storage_kit import QUICK
 from tests.helpers.fakes.memory_backend import MemoryBackend
 from tests.helpers.fakes.namespaces import FakeNamespaces
+from tests.helpers.objects import builders
 from tests.helpers.objects.object_writes import object_write
 
 
@@ -108,3 +112,13 @@ async def replica(
     finally:
         reflecting.cancel()
         await asyncio.wait([reflecting])
+
+
+async def prepare(one: Replica, *, cpus: str = "20", quota: str = "quota") -> None:
+    await one.put(builders.a_profile())
+    await one.put(builders.a_quota(name=quota, metrics={"cpu": cpus}))
+    await one.put(builders.a_binding(quotas=[quota]))
+
+
+def nth_shoot(number: int, **fields: object) -> Object:
+    return builders.a_shoot(name=f"shoot-{number}", **fields)  # type: ignore[arg-type]

@@ -12,13 +12,14 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from subprocess import CompletedProcess
 from typing import Any
 
 import aiohttp
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from apis.meta.encoding.codec import decode_json, encode_yaml
+from apis.meta.encoding.codec import decode_json, encode, encode_yaml
 from tests.helpers.network.pki import Authority, Pair
 from tests.helpers.network.ports import reserved_port
 
@@ -222,3 +223,11 @@ def _account_keys(directory: Path) -> Pair:
         key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)
     )
     return pair
+
+
+def try_create(cluster: RealCluster, obj: Object, *more: str) -> CompletedProcess[bytes]:
+    return cluster.kubectl("create", "-f", "-", *more, stdin=encode(obj), check=False)
+
+
+def is_namespace_gone(cluster: RealCluster, name: str) -> bool:
+    return not cluster.kubectl("get", "namespace", name, "--ignore-not-found").stdout

@@ -16,10 +16,10 @@ from quotaapi.cli.demo import story_requests
 from quotaapi.cli.demo.server import play
 from quotaapi.cli.demo.story_requests import StoryRequest
 from quotaapi.kube.api_client import KubeClient
-from tests.e2e.conftest import served
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.departments import Departments
+from tests.helpers.kubernetes.environment import served
 from tests.helpers.kubernetes.people import RBAC, person, wait_allowed
 from tests.helpers.objects import gardener_objects
 from tests.helpers.objects.builders import a_claim, a_core, a_meter, a_profile, a_quota, an_object

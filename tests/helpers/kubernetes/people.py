@@ -3,8 +3,11 @@
 import subprocess
 from pathlib import Path
 
-from tests.helpers.kubernetes.cluster import RealCluster
-from tests.helpers.objects.builders import an_object
+from apis.meta.encoding.codec import encode_yaml
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.objects.builders import (
+    an_object,
+)
 
 RBAC = "rbac.authorization.k8s.io"
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
@@ -54,3 +57,29 @@ def wait_allowed(cluster: RealCluster, who: Path, verb: str, resource: str, *mor
 def refusal(done: subprocess.CompletedProcess[bytes]) -> str:
     assert done.returncode != 0, done.stdout
     return done.stderr.decode()
+
+
+class Hands:
+    """Runs kubectl as a user in a namespace. Methods return the error message, or an empty string on success."""
+
+    def __init__(self, cluster: RealCluster, who: Path, namespace: str) -> None:
+        self._cluster = cluster
+        self._who = who
+        self._namespace = namespace
+
+    def __call__(self, *arguments: str, stdin: bytes = b"") -> str:
+        done = self._cluster.kubectl(*arguments, "-n", self._namespace, config=self._who, stdin=stdin, check=False)
+        return "" if done.returncode == 0 else done.stderr.decode()
+
+    def create(self, obj: Object) -> str:
+        return self("create", "-f", "-", stdin=encode_yaml(obj))
+
+    def replace(self, obj: Object) -> str:
+        return self("replace", "-f", "-", stdin=encode_yaml(obj))
+
+    def label(self, what: str) -> str:
+        return self("label", "--overwrite", what, "tried=it")
+
+
+def hands(cluster: RealCluster, namespace: str, role: str) -> Hands:
+    return Hands(cluster, user_with_role(cluster, namespace, role, f"{role}-{namespace}"), namespace)

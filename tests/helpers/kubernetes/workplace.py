@@ -66,3 +66,15 @@ class Workplace:
         )
         assert done.returncode == status, f"{command}\n{done.stdout}"
         return done.stdout
+
+
+FLUX_APPLY = "flux install --components=source-controller --manifests"
+"""Applies a kustomization with Flux's applier: a dry run of all objects, then the writes.
+
+The command first looks for Flux's CustomResourceDefinitions, and finally waits for the component's Deployment.
+"""
+
+
+def write_kustomization(user: Workplace, name: str, *objects: Object) -> None:
+    user.write(f"{name}/objects.yaml", *objects)
+    user.write(f"{name}/kustomization.yaml", {"resources": ["objects.yaml"]})

@@ -242,3 +242,7 @@ def a_pod(name: str, namespace: str, requests: Mapping[str, str] | None = None) 
     """Returns a pod. The tests run no scheduler, so it stays Pending, and deleting it takes effect immediately."""
     container = {"name": "main", "image": "none", "resources": {"requests": dict(requests or {})}}
     return a_core("Pod", name, namespace, spec={"containers": [container]})
+
+
+def long_names(prefix: str, number: int, length: int) -> list[str]:
+    return [f"{prefix}.io/{index}-".ljust(length, "x") for index in range(number)]

@@ -9,7 +9,8 @@ from admission.meter_pricing.references import Lookup
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from quotaapi.meter.pricing.pricer import Pricer
+from quotaapi.meter.pricing.pricer import Price, Pricer
+from tests.helpers.objects.builders import a_meter, a_pod
 from tests.helpers.server.process import ROOT
 
 SHIPPED = {
@@ -47,3 +48,11 @@ def cost_of(meter: Object, obj: Object, *others: Object) -> dict[str, Nanos]:
     usage = dict(Pricer(meter).price(obj, 0, lookup_in(*others)).usage)
     assert usage.pop(f"count/{meter['metadata']['name']}") == nanos_of("1")
     return usage
+
+
+STARTED = {"startTime": "2030-01-01T00:00:00Z"}
+
+
+def pod_price(requests: dict[str, str], status: Object, **spec: object) -> Price:
+    pod = a_pod("web", "dev", requests) | {"status": status}
+    return Pricer(a_meter("pods", **spec)).price(pod, 0, lookup_in())

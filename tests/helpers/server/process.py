@@ -1,6 +1,7 @@
 """Runs a complete quota server as a subprocess."""
 
 import os
+import re
 import signal
 import ssl
 import subprocess
@@ -203,3 +204,9 @@ class ServerProcess:
                 headers=dict(headers or {}),
                 timeout=60,
             )
+
+
+def peak_bytes(pid: int) -> int:
+    found = re.search(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())
+    assert found is not None
+    return int(found[1]) * 1024

@@ -11,13 +11,13 @@ from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT
 from apis.meta.types.times import format_rfc3339, next_month
 from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.clients.cleanup import empty
 from tests.helpers.etcd.inspection import assert_exact
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot, an_object
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.waiting import until
-from tests.integration.conftest import empty
 
 HOUR = timedelta(hours=1)
 NAMESPACE = "garden-dev"

@@ -12,13 +12,13 @@ from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT, ExhaustedBud
 from apis.meta.types.quantity import nano_hours_of
 from apis.meta.types.times import format_rfc3339
 from tests.helpers.clients.api import Answer, Api, Object
+from tests.helpers.clients.cleanup import empty
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
 from tests.helpers.server.admission_folder import AdmissionFolder
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.waiting import until
-from tests.integration.conftest import empty
 
 HOUR = timedelta(hours=1)
 

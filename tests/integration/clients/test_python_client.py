@@ -17,8 +17,8 @@ from kubernetes.dynamic.exceptions import (
 
 from apis.meta.encoding.codec import decode_json
 from apis.meta.values import Object
-from tests.faults.scenarios.storage import compact
 from tests.helpers.clients.python_client import KUBERNETES, api_client, dynamic_client, informer, lister
+from tests.helpers.etcd.filling import compact
 from tests.helpers.network.fault_proxy import FaultProxy, fault_proxy
 from tests.helpers.objects.builders import API_VERSION, a_binding, a_profile, a_quota, a_shoot, a_worker
 from tests.helpers.server.process import GROUP_PATH, ServerProcess

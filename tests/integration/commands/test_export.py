@@ -30,11 +30,11 @@ from storage.etcd import bulk_load
 from storage.etcd.compaction import Compaction
 from storage.etcd.records import FORMAT
 from storage.interface import Expired, RawPage, UnreadableRecord
-from tests.conformance.stored_formats.samples import dump_store, exported_records, read_answers, sample_folders
 from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
 from tests.helpers.etcd.backend import open_backend
 from tests.helpers.etcd.inspection import assert_exact, current_revision
+from tests.helpers.etcd.samples import dump_store, exported_records, read_answers, sample_folders
 from tests.helpers.etcd.stacks import etcd_stack
 from tests.helpers.server.process import ROOT, ServerProcess
 from tests.helpers.server.set_clock import SetClock

@@ -11,14 +11,13 @@ import pytest
 
 from quotaapi.__main__ import main
 from tests.helpers.documented import example
-from tests.helpers.etcd.certificates import make_certificates
+from tests.helpers.etcd.certificates import TlsEtcd, make_certificates
 from tests.helpers.etcd.process import BINARIES, EtcdProcess
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_profile
 from tests.helpers.server.chart import rendered
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import wait_until
-from tests.integration.etcd.test_client import TlsEtcd
 
 pytestmark = pytest.mark.integration
 

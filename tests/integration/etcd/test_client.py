@@ -12,8 +12,8 @@ from storage.etcd import wire
 from storage.etcd.client import Client, tls_context
 from storage.etcd.errors import Unanswered
 from storage.interface import Expired
-from tests.helpers.etcd.certificates import make_certificates
-from tests.helpers.etcd.process import BINARIES, EtcdProcess
+from tests.helpers.etcd.certificates import TlsEtcd, make_certificates
+from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.stacks import etcd_stack
 from tests.helpers.etcd.transactions import create
 from tests.helpers.network.fault_proxy import fault_proxy
@@ -200,19 +200,3 @@ def test_a_server_verifies_etcd_by_the_systems_cas(tmp_path: Path) -> None:
             assert len(server.request("GET", "cloudprofiles").json()["items"]) == 1
     finally:
         etcd.stop()
-
-
-class TlsEtcd(EtcdProcess):
-    def __init__(self, directory: Path, certificates: Path, ask_clients: bool) -> None:
-        port = reserved_port()
-        self.url = f"https://127.0.0.1:{port}"
-        arguments = [
-            f"--listen-client-urls={self.url}",
-            f"--advertise-client-urls={self.url}",
-            f"--cert-file={certificates / 'server.crt'}",
-            f"--key-file={certificates / 'server.key'}",
-        ]
-        if ask_clients:
-            arguments += ["--client-cert-auth", f"--trusted-ca-file={certificates / 'ca.crt'}"]
-        binary = next(iter(BINARIES.values()))
-        super().__init__(directory, binary=binary, arguments=tuple(arguments))

@@ -3,23 +3,12 @@
 import asyncio
 
 from apis.group import GROUP
-from apis.meta.user import UserInfo
-from quotaapi.apiserver.auth.interface import AuthorizationAttributes, Decision
 from quotaapi.apiserver.tenants.fair_sharing import Limit
 from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants
 from tests.helpers.facts import mentions
-from tests.helpers.in_process.http_server import QUOTAS, http_server
+from tests.helpers.in_process.http_server import QUOTAS, Permissive, http_server
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.waiting import until
-
-
-class Permissive:
-    """Allows everything, but only exempts users from the tenant limits once `exempts` is set."""
-
-    exempts = False
-
-    async def authorize(self, user: UserInfo, attributes: AuthorizationAttributes) -> Decision:
-        return Decision(allowed=self.exempts or attributes.verb != "bypass")
 
 
 async def test_an_abandoned_write_only_holds_up_its_own_tenant(certificates) -> None:

@@ -9,8 +9,8 @@ import uvloop
 
 from quotaapi.https.connection import WRITE_BUFFER_BYTES
 from quotaapi.https.listener import Listener
+from tests.helpers.clients.raw_http import stalled_client, store_large_quotas
 from tests.helpers.in_process.http_server import http_server
-from tests.integration.http.test_unread import asking, fill
 
 pytestmark = pytest.mark.integration
 
@@ -27,8 +27,8 @@ async def full_transport(listener: Listener) -> Any:
 def test_data_that_a_client_does_not_read_is_bounded(certificates: Path) -> None:
     async def unread() -> int:
         async with http_server(certificates) as server:
-            await fill(server)
-            writer = await asking(server)
+            await store_large_quotas(server)
+            writer = await stalled_client(server)
             try:
                 size: int = (await full_transport(server.listener)).get_write_buffer_size()
                 return size

@@ -3,10 +3,10 @@
 import pytest
 
 from apis.meta.encoding import codec
+from tests.helpers.clients.raw_http import stalled_client
 from tests.helpers.in_process.http_server import QUOTAS, HttpServer
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.waiting import until
-from tests.integration.http.test_unread import asking
 
 WATCH = f"{QUOTAS}?watch=1"
 SIZE = 12_000_000
@@ -21,7 +21,7 @@ async def store(server: HttpServer, name: str) -> None:
 async def test_a_client_that_does_not_read_delays_no_other_watch(server, counted) -> None:
     await store(server, "a")
     await store(server, "b")
-    stalled = await asking(server, WATCH)
+    stalled = await stalled_client(server, WATCH)
     try:
         await until(lambda: counted("apiserver_init_events_total") == 1)
 

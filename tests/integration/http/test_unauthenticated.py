@@ -10,8 +10,7 @@ import pytest
 import pytest_asyncio
 
 from quotaapi.https.unauthenticated import CONNECTION_BYTES, UnauthenticatedConnections
-from tests.helpers.in_process.http_server import HttpServer, http_server
-from tests.integration.http.test_abandoned_writes import Permissive
+from tests.helpers.in_process.http_server import HttpServer, Permissive, http_server
 
 MAX_CONNECTIONS = 4
 """The number of connections without credentials that the server keeps."""

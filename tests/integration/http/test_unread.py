@@ -3,44 +3,19 @@
 import asyncio
 import contextlib
 import gzip
-import socket
 from pathlib import Path
 from unittest.mock import AsyncMock
 
 import pytest
 
 from quotaapi.apiserver.offload import MAX_ARRIVING_BYTES
+from tests.helpers.clients.raw_http import LARGE_QUOTAS, PADDING, stalled_client, store_large_quotas
 from tests.helpers.in_process.http_server import QUOTAS, HttpServer, http_server
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.waiting import until
 
 TIMEOUT_SECONDS = 4.0
 """A response must begin within this time. Otherwise the client gets 504 and keeps its connection."""
-COUNT = 40
-TEXT = "x" * 500_000
-"""20 MB in total, which is more than the kernel buffers for a client."""
-
-
-async def fill(server: HttpServer) -> None:
-    for number in range(COUNT):
-        metadata = {"name": f"q{number}", "namespace": "ns", "uid": str(number), "text": TEXT}
-        quota = a_quota() | {"metadata": metadata}
-        await server.quotas.storage.put(quota)
-
-
-async def asking(server: HttpServer, path: str = QUOTAS, more: str = "") -> asyncio.StreamWriter:
-    """A client that reads nothing and has a small receive buffer."""
-    sock = socket.socket()
-    sock.setblocking(False)
-    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 * 1024)
-    await asyncio.get_running_loop().sock_connect(sock, ("127.0.0.1", server.port))
-    _, writer = await asyncio.open_connection(
-        sock=sock, ssl=server.client_ssl(), server_hostname="127.0.0.1", limit=64 * 1024
-    )
-    writer.transport.pause_reading()  # type: ignore[attr-defined]  # of a transport that reads
-    head = f"GET {path} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer alice-token\r\n{more}\r\n"
-    writer.write(head.encode())
-    return writer
 
 
 async def until_running(server: HttpServer, count: int) -> None:
@@ -62,10 +37,10 @@ async def until_connections(server: HttpServer, count: int) -> None:
 )
 async def test_an_unread_list_holds_its_place_and_ends_with_its_time(certificates: Path, path: str, more: str) -> None:
     async with http_server(certificates, timeout_seconds=TIMEOUT_SECONDS) as server:
-        await fill(server)
+        await store_large_quotas(server)
         if "Table" in more:
             path = f"{path}?includeObject=Object"
-        writer = await asking(server, path, more)
+        writer = await stalled_client(server, path, more)
         try:
             await until_running(server, 1)
             await until_running(server, 0)
@@ -78,18 +53,18 @@ async def test_an_unread_list_holds_its_place_and_ends_with_its_time(certificate
 async def test_a_list_that_is_read_slowly_is_whole_and_its_connection_goes_on(
     server: HttpServer, encoding: str
 ) -> None:
-    await fill(server)
+    await store_large_quotas(server)
     headers = {"Accept-Encoding": encoding}
     for _ in range(2):
         async with server.session.get(QUOTAS, headers=headers) as answer:
             assert answer.headers.get("Content-Encoding", "identity") == encoding
             body = await answer.json()
-        assert [item["metadata"]["text"] for item in body["items"]] == [TEXT] * COUNT
+        assert [item["metadata"]["text"] for item in body["items"]] == [PADDING] * LARGE_QUOTAS
     assert server.listener.connections == 1
 
 
 async def test_a_response_compressed_in_pieces_is_one_gzip_stream(server: HttpServer) -> None:
-    await fill(server)
+    await store_large_quotas(server)
     async with server.session.get(QUOTAS, headers={"Accept-Encoding": "gzip"}, auto_decompress=False) as answer:
         assert gzip.decompress(await answer.read()).endswith(b"]}")
 
@@ -100,7 +75,7 @@ async def test_a_large_object_is_written_within_its_request(certificates: Path) 
         metadata = {"name": "large", "namespace": "ns", "uid": "u", "text": "x" * 10_000_000}
         await server.quotas.storage.put(a_quota() | {"metadata": metadata})
         for path in (f"{QUOTAS}/large", f"{QUOTAS}/large?pretty=1"):
-            writer = await asking(server, path)
+            writer = await stalled_client(server, path)
             try:
                 await until_connections(server, 1)
                 await until_connections(server, 0)
@@ -111,10 +86,10 @@ async def test_a_large_object_is_written_within_its_request(certificates: Path) 
 @pytest.mark.slow
 async def test_requests_that_follow_an_unread_answer_are_not_carried_out(certificates: Path, monkeypatch) -> None:
     async with http_server(certificates, timeout_seconds=TIMEOUT_SECONDS) as server:
-        await fill(server)
+        await store_large_quotas(server)
         lists = AsyncMock(wraps=server.quotas.store.list)
         monkeypatch.setattr(server.quotas.store, "list", lists)
-        writer = await asking(server)
+        writer = await stalled_client(server)
         try:
             one = f"GET {QUOTAS} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer alice-token\r\n\r\n"
             writer.write(200 * one.encode())
@@ -157,13 +132,13 @@ async def test_large_bodies_that_do_not_end_are_bounded_and_small_ones_come_thro
 
 @pytest.mark.parametrize("query", ["pretty=1", "watch=1"])
 async def test_a_response_of_unknown_length_ends_an_http10_connection(server, query) -> None:
-    await fill(server)
+    await store_large_quotas(server)
     server.watches.end()
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=server.client_ssl())
     headers = "Authorization: Bearer alice-token\r\nConnection: keep-alive"
     try:
         writer.write(f"GET {QUOTAS}?{query} HTTP/1.0\r\n{headers}\r\n\r\n".encode())
         async with asyncio.timeout(30):
-            assert (await reader.read()).count(TEXT.encode()) == COUNT
+            assert (await reader.read()).count(PADDING.encode()) == LARGE_QUOTAS
     finally:
         writer.transport.abort()

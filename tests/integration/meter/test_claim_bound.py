@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 
 from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.pods import GATES, create, pod
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
-from tests.integration.meter.test_billing import GATES, create, pod
 
 
 @pytest.fixture

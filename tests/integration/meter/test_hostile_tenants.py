@@ -10,9 +10,9 @@ from admission.quota.model.selection import MAX_QUOTAS
 from tests.helpers.clients.api import Object
 from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
 from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.pods import GATES, STARTED, create, pod
 from tests.helpers.objects.builders import a_core, a_pod, a_quota
 from tests.helpers.waiting import until
-from tests.integration.meter.test_billing import GATES, STARTED, create, pod
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 LONG_DELETED = {"deletionTimestamp": "2020-01-01T00:00:00Z", "deletionGracePeriodSeconds": 1}

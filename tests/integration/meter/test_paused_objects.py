@@ -1,9 +1,9 @@
 """A Meter's `pausedIf` stops an object's spending, but not its charge."""
 
 from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.pods import create, states
 from tests.helpers.objects.builders import a_core
 from tests.helpers.waiting import until
-from tests.integration.meter.test_billing import create, states
 
 GPU = "requests.nvidia.com/gpu"
 

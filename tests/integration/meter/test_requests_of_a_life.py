@@ -11,9 +11,9 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
 from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.pods import STARTED, states
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
-from tests.integration.meter.test_billing import STARTED, states
 
 LIVES = 10
 """A watch that is late makes the meter read, so it may take several pods until one has an undisturbed life."""

@@ -17,9 +17,8 @@ from apis.meta.storage.transaction import (
     TransactionConflict,
     Unavailable,
 )
-from apis.meta.values import Object
 from tests.helpers.fakes.memory_backend import Deaf, MemoryBackend
-from tests.helpers.in_process.replica import Replica, replica
+from tests.helpers.in_process.replica import Replica, nth_shoot, prepare, replica
 from tests.helpers.objects import builders
 from tests.helpers.objects.object_writes import object_write
 from tests.helpers.status_errors import exceeded_limits, raises_status
@@ -28,21 +27,11 @@ from tests.helpers.waiting import until
 QUOTA = "garden.sapcloud.io/quotas/garden-trial/quota"
 
 
-async def prepare(one: Replica, *, cpus: str = "20", quota: str = "quota") -> None:
-    await one.put(builders.a_profile())
-    await one.put(builders.a_quota(name=quota, metrics={"cpu": cpus}))
-    await one.put(builders.a_binding(quotas=[quota]))
-
-
 @pytest.fixture
 async def one() -> AsyncIterator[Replica]:
     async with replica(MemoryBackend()) as running:
         await prepare(running)
         yield running
-
-
-def nth_shoot(number: int, **fields: object) -> Object:
-    return builders.a_shoot(name=f"shoot-{number}", **fields)  # type: ignore[arg-type]
 
 
 async def burst(replicas: list[Replica], count: int) -> int:

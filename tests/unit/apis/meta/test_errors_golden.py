@@ -11,7 +11,7 @@ from apis.meta.errors import StatusError
 from apis.meta.field_errors import ErrorType, FieldError
 from apis.meta.resource import Resource
 from apis.meta.values import GroupVersion
-from tests.conformance.api import transcript
+from tests.helpers.objects.recorded_responses import recorded_responses
 
 Status = dict[str, Any]
 
@@ -84,7 +84,7 @@ REBUILD: dict[str, Callable[[Status], StatusError]] = {
 
 
 def golden() -> list[Status]:
-    scenarios = transcript.recorded()
+    scenarios = recorded_responses()
     steps = [step for scenario in scenarios.values() for step in scenario]
     bodies = [step.get("body") for step in steps]
     bodies += [event["object"] for step in steps for event in step.get("events", ())]

@@ -10,8 +10,8 @@ from apis.meta import table
 from apis.meta.columns import AGE
 from apis.meta.storage.record import NO_HEADER, Header
 from apis.meta.values import Object
-from tests.conformance.api import transcript
 from tests.helpers.objects.builders import a_quota, an_object
+from tests.helpers.objects.recorded_responses import recorded_responses
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 
@@ -35,7 +35,7 @@ def render(include: table.IncludeObject) -> Object:
 
 
 def test_a_table_has_the_shape_that_kube_apiserver_gives() -> None:
-    golden = transcript.recorded()
+    golden = recorded_responses()
     recorded = golden["table"][1]["body"]
     found = render(table.IncludeObject.NONE)
 

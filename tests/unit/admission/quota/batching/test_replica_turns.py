@@ -8,10 +8,9 @@ from itertools import count
 import pytest
 
 from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict
+from tests.helpers.fakes.clock import VirtualLoop, loop_time
 from tests.helpers.fakes.memory_backend import MemoryBackend
-from tests.helpers.in_process.replica import Replica, replica
-from tests.unit.admission.quota.batching.test_write_rate import VirtualLoop, now
-from tests.unit.admission.quota.test_evaluator import nth_shoot, prepare
+from tests.helpers.in_process.replica import Replica, nth_shoot, prepare, replica
 
 SLOWEST_COMMIT = 1.4
 """As a multiple of the mean."""
@@ -48,9 +47,9 @@ def simulate(scenario: Callable[[Replica, Replica], Awaitable[None]], commit_sec
 async def create(server: Replica, delay: float = 0) -> float:
     """Creates a Shoot after `delay` seconds, and returns the seconds that it took."""
     await asyncio.sleep(delay)
-    started = now()
+    started = loop_time()
     await server.put(nth_shoot(next(_NUMBERS)))
-    return now() - started
+    return loop_time() - started
 
 
 @pytest.mark.parametrize("commit_seconds", [0.01, 0.25])

@@ -1,42 +1,17 @@
 """However large the ledgers are, the meter and the controllers can't make etcd grow faster than a fixed rate."""
 
 import asyncio
-import selectors
 from collections.abc import Awaitable, Callable
-from typing import Any
 
 from admission.quota.batching.write_rate import LEDGER_BURST_BYTES, LEDGER_BYTES_PER_SECOND
 from admission.quota.model.selection import MAX_CHILD_QUOTAS
 from apis.meta.storage.transaction import Committed
+from tests.helpers.fakes.clock import VirtualLoop, loop_time
 from tests.helpers.in_process.leader_replica import leader_replica
 from tests.helpers.in_process.selecting_leader import BLUE, RED, Platform
-from tests.helpers.objects.builders import a_claim
-from tests.unit.admission.quota.ledgers.test_child_size import names
+from tests.helpers.objects.builders import a_claim, long_names
 
 CLAIMS_PER_SECOND = 150
-
-
-class VirtualTime(selectors.SelectSelector):
-    """Skips ahead to the next timer instead of waiting, so that rates don't depend on the speed of the machine."""
-
-    seconds = 0.0
-
-    def select(self, timeout: float | None = None) -> list[Any]:
-        self.seconds += timeout or 0
-        return super().select(0)
-
-
-class VirtualLoop(asyncio.SelectorEventLoop):
-    def __init__(self) -> None:
-        self.virtual = VirtualTime()
-        super().__init__(self.virtual)
-
-    def time(self) -> float:
-        return self.virtual.seconds
-
-
-def now() -> float:
-    return asyncio.get_running_loop().time()
 
 
 async def divide(platform: Platform) -> None:
@@ -63,7 +38,7 @@ def simulate(scenario: Callable[[Platform], Awaitable[None]]) -> None:
 
 async def pad(platform: Platform, namespace: str = "garden-dev") -> None:
     for number in range(4):
-        metrics = dict.fromkeys(names(f"padding{number}", 32, 128), "1")
+        metrics = dict.fromkeys(long_names(f"padding{number}", 32, 128), "1")
         await platform.one.put(a_claim(f"padding-{number}", metrics, binding=None, namespace=namespace))
 
 
@@ -73,11 +48,11 @@ async def flood(platform: Platform, claims: int) -> tuple[int, float]:
 
     async def create(number: int) -> float:
         await asyncio.sleep(number / CLAIMS_PER_SECOND)
-        started = now()
+        started = loop_time()
         committed = await platform.one.put(a_claim(f"pod-{number}", {"cpu": "1"}, binding=None))
         assert committed is not None
         commits[committed.revision] = committed
-        return now() - started
+        return loop_time() - started
 
     waits = await asyncio.gather(*map(create, range(claims)))
     return sum(commit.stored_bytes(commit.records) for commit in commits.values()), max(waits)
@@ -89,7 +64,7 @@ def test_claims_share_the_writes_of_large_ledgers_and_none_is_refused() -> None:
 
         stored, longest_wait = await flood(platform, claims=600)
 
-        allowed = LEDGER_BURST_BYTES + now() * LEDGER_BYTES_PER_SECOND
+        allowed = LEDGER_BURST_BYTES + loop_time() * LEDGER_BYTES_PER_SECOND
         assert LEDGER_BURST_BYTES < stored < 1.1 * allowed
         assert longest_wait < 1
 
@@ -99,9 +74,9 @@ def test_claims_share_the_writes_of_large_ledgers_and_none_is_refused() -> None:
 def test_another_department_overtakes_namespaces_with_large_ledgers() -> None:
     async def scenario(platform: Platform) -> None:
         async def create(namespace: str) -> float:
-            started = now()
+            started = loop_time()
             await platform.one.put(a_claim("pod", {"cpu": "1"}, binding=None, namespace=namespace))
-            return now() - started
+            return loop_time() - started
 
         padded = [f"padded-{number}" for number in range(50)]
         for namespace in padded:

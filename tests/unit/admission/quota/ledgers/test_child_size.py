@@ -13,16 +13,12 @@ from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
 from apis.meta.storage.bases import without_base
 from apis.meta.values import Object
+from tests.helpers.in_process.department import Department
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
-from tests.helpers.objects.builders import a_claim, a_quota, a_request
-from tests.unit.admission.plugins.bounds.test_child_quotas import Department
+from tests.helpers.objects.builders import a_claim, a_quota, a_request, long_names
 
 ETCD_REQUEST_BYTES = 1536 * 1024
 AMOUNT = "123456789012345678123456789n"
-
-
-def names(prefix: str, number: int, length: int) -> list[str]:
-    return [f"{prefix}.io/{index}-".ljust(length, "x") for index in range(number)]
 
 
 def child(name: str, scope: str = "shared") -> Object:
@@ -36,11 +32,11 @@ def annotate(quota: Object, size: int) -> None:
 
 
 def add_limits(quota: Object, size: int) -> None:
-    quota["spec"]["metrics"] |= dict.fromkeys(names("limit", size, 200), "1")
+    quota["spec"]["metrics"] |= dict.fromkeys(long_names("limit", size, 200), "1")
 
 
 def add_budgets(quota: Object, size: int) -> None:
-    metrics = dict.fromkeys(names("b", size, 40), "1")
+    metrics = dict.fromkeys(long_names("b", size, 40), "1")
     quota["spec"]["budget"] = {"metrics": metrics, "period": "Month"}
 
 
@@ -93,9 +89,9 @@ async def test_the_largest_children_leave_space_for_a_claim(scope: str, pad: Cal
         fill_grants(simulator, f"team-{number}")
     # Metrics that are no longer in use stay in the sums of budgets.
     for batch in range(MAX_IDLE_NAMES // 16):
-        simulator.put(claim("first", names(f"idle{batch}", 16, 128)))
+        simulator.put(claim("first", long_names(f"idle{batch}", 16, 128)))
         simulator.now += timedelta(minutes=1)
-    in_use = names("used", MAX_ADDED_NAMES, MAX_ADDED_CHARACTERS // MAX_ADDED_NAMES)
+    in_use = long_names("used", MAX_ADDED_NAMES, MAX_ADDED_CHARACTERS // MAX_ADDED_NAMES)
     simulator.put(claim("first", in_use))
     simulator.now += timedelta(days=500)  # Each period then has a sum of its own.
 
@@ -125,8 +121,8 @@ async def test_an_update_of_annotations_is_checked_and_a_large_quota_may_shrink(
 @pytest.mark.parametrize("scope", ["shared", "project"])
 async def test_a_child_has_room_for_ordinary_limits_but_not_for_a_padded_status(scope: str) -> None:
     quota = child("team", scope)
-    quota["spec"]["metrics"] = dict.fromkeys(names("limit", 40, 20), "100")
-    quota["spec"]["budget"] = {"metrics": dict.fromkeys(names("limit", 5, 20), "1000")}
+    quota["spec"]["metrics"] = dict.fromkeys(long_names("limit", 40, 20), "100")
+    quota["spec"]["budget"] = {"metrics": dict.fromkeys(long_names("limit", 5, 20), "1000")}
     await Department().write(quota)
     add_limits(quota, 5)
 

@@ -18,10 +18,10 @@ from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.leader_replica import QUOTA, USAGE
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.spending import budgeted, cpus, resync, spending_in
 from tests.helpers.objects.builders import a_binding, a_claim, a_quota
 from tests.helpers.objects.prepared import faults
 from tests.helpers.status_errors import raises_status, shortages
-from tests.unit.admission.quota.model.test_spending import budgeted, cpus, resync, spending_in
 
 usages = st.dictionaries(st.sampled_from("abc"), st.integers(1, 5))
 

@@ -7,21 +7,16 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.model.spending import DAY, HOUR, MAX_IDLE_NAMES, Spending, millis_of, spending_of
-from admission.quota.model.view_cache import ViewCache
-from admission.quota.recount import Recount
-from admission.quota.write_rules.repair_change import LedgerRepair
-from apis.garden.storage_keys import idle_spending_key
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS, nano_hours_of
 from apis.meta.types.units import NanoHours, Nanos, spent_during, to_nano_millis
-from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
 from tests.helpers.in_process.leader_replica import QUOTA, USAGE
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.in_process.spending import budgeted, cpus, resync, spending_in
 from tests.helpers.objects.builders import a_binding, a_claim, a_quota
 from tests.helpers.status_errors import raises_status, shortages
 
@@ -105,37 +100,8 @@ def test_an_amount_is_reached_in_the_millisecond_that_is_predicted(rate: int, bu
         assert spending.advanced(at).spent(Period.MONTH, "cpu") >= amount
 
 
-def budgeted(hours: str = "10", period: str = "Once", *, name: str = "quota", scope: str = "secret") -> Object:
-    quota = a_quota(name=name, scope=scope)
-    quota["spec"]["budget"] = {"metrics": {"cpu": hours}, "period": period}
-    return quota
-
-
-def cpus(amount: int, name: str = "claim", namespace: str = "garden-dev") -> Object:
-    return a_claim(name, {"cpu": str(amount)}, namespace=namespace)
-
-
-def spending_in(simulator: QuotaSimulator, key: str) -> Spending:
-    record = simulator.records.get(key) or simulator.records[idle_spending_key(key)]
-    spending = spending_of(record.header)
-    assert spending is not None
-    return spending.advanced(millis_of(simulator.now))
-
-
 def daily_cpu_hours(simulator: QuotaSimulator) -> list[int]:
     return [day.spent["cpu"] // NANOS for day in simulator.days("garden-dev/garden-trial.quota")]
-
-
-def resync(simulator: QuotaSimulator) -> list[bool]:
-    """Repairs until nothing is found. Returns for each finding whether it was drift."""
-    drift: list[bool] = []
-    for _ in range(5):
-        recount = Recount(CHARGED_KINDS, ViewCache())
-        recount.add(simulator.records.values())
-        for finding in filter(None, list(recount.findings())):
-            drift.append(finding.drift)
-            simulator.commit(LedgerRepair(finding))
-    return drift
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import pytest
 from apis.meta.field_errors import MAX_ERRORS, MAX_SHOWN
 from apis.meta.schema.object_meta import validate_object_meta
 from apis.meta.types import names
-from tests.conformance.api import transcript
+from tests.helpers.objects.recorded_responses import recorded_responses
 
 Metadata = dict[str, Any]
 
@@ -41,7 +41,7 @@ def scenario_metadata(scenario: str) -> list[Metadata]:
 
 @pytest.mark.parametrize("scenario", STEPS)
 def test_metadata_is_refused_as_recorded(scenario: str) -> None:
-    golden = transcript.recorded()[scenario]
+    golden = recorded_responses()[scenario]
     for metadata, step in zip(scenario_metadata(scenario), golden, strict=False):
         recorded = step["body"].get("details", {}).get("causes", [])
         found = validate_object_meta({"namespace": "n", **metadata}, namespaced=True)

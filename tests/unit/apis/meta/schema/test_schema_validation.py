@@ -21,8 +21,8 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
-from tests.conformance.api import transcript
 from tests.helpers.objects.builders import a_quota
+from tests.helpers.objects.recorded_responses import recorded_responses
 
 
 def causes(node: SchemaNode, value: object) -> list[tuple[str, str, str]]:
@@ -50,7 +50,7 @@ SPECS: tuple[Any, ...] = (
 
 @pytest.mark.parametrize("index", range(len(SPECS)))
 def test_an_invalid_quota_has_the_causes_that_kube_apiserver_reports(index: int) -> None:
-    golden = transcript.recorded()
+    golden = recorded_responses()
     recorded = golden["schema-validation"][index]["body"]["details"]["causes"]
     quota = a_quota() | {"spec": SPECS[index]}
 

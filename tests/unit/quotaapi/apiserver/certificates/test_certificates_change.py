@@ -12,8 +12,8 @@ from quotaapi.apiserver.certificates.dynamic_certificates import (
     DynamicServingCertificate,
 )
 from quotaapi.apiserver.composition.secure_serving import SecureServing
+from tests.helpers.network.handshake import connect
 from tests.helpers.network.pki import Authority, Pair
-from tests.unit.quotaapi.apiserver.certificates.test_handshakes import connect
 
 
 class Files:

@@ -1,7 +1,6 @@
 """Handshakes with client certificates that OpenSSL accepts or refuses."""
 
 import ssl
-from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from unittest.mock import Mock
@@ -13,6 +12,7 @@ from quotaapi.apiserver.auth.interface import PeerIdentity
 from quotaapi.apiserver.auth.peer_certificates import PeerVerifier
 from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicServingCertificate
+from tests.helpers.network.handshake import connect
 from tests.helpers.network.pki import Authority, Pair
 
 
@@ -44,22 +44,6 @@ def contexts(
     if client_pair is not None:
         asking.load_cert_chain(client_pair.cert, client_pair.key)
     return asking, serving.context
-
-
-def connect(
-    asking: ssl.SSLContext, serving: ssl.SSLContext, session: ssl.SSLSession | None = None
-) -> tuple[ssl.SSLObject, ssl.SSLObject]:
-    """The client's end and the server's, after a request."""
-    up = ssl.MemoryBIO()
-    down = ssl.MemoryBIO()
-    client = asking.wrap_bio(down, up, server_hostname="127.0.0.1", session=session)
-    server = serving.wrap_bio(up, down, server_side=True)
-    for end in (client, server) * 3:
-        with suppress(ssl.SSLWantReadError):
-            end.do_handshake()
-    client.write(b"request")
-    assert server.read() == b"request"
-    return client, server
 
 
 def handshake(trusted: Authority, pair: Pair | None, version: ssl.TLSVersion) -> ssl.SSLObject:

@@ -4,8 +4,7 @@ import pytest
 import yaml
 
 from tests.helpers.documented import example
-from tests.helpers.objects.prices import nanos
-from tests.unit.quotaapi.meter.pricing.test_prices import STARTED, price
+from tests.helpers.objects.prices import STARTED, nanos, pod_price
 
 GPU = "requests.nvidia.com/gpu"
 
@@ -22,13 +21,13 @@ GPU = "requests.nvidia.com/gpu"
     ],
 )
 def test_slices_are_charged_and_spent_as_gpus(requests: dict[str, str], gpus: int) -> None:
-    found = price(requests, STARTED)
+    found = pod_price(requests, STARTED)
 
     assert found.charged({GPU}).get(GPU, 0) == found.spends({GPU}).get(GPU, 0) == gpus * 10**9
 
 
 def test_seven_sevenths_fit_into_one_gpu() -> None:
-    seventh = price({"nvidia.com/mig-1g.10gb": "1"}, STARTED).usage[GPU]
+    seventh = pod_price({"nvidia.com/mig-1g.10gb": "1"}, STARTED).usage[GPU]
 
     assert 10**9 - 7 < 7 * seventh <= 10**9
 
@@ -38,7 +37,7 @@ def test_the_meter_can_give_other_weights() -> None:
     spec["gpuWeights"] |= {"nvidia.com/mig-7g.80gb": 0, "nvidia.com/a100": 1}
     requests = {"gpu.shared": "4", "mig-1g.6gb": "8", "mig-7g.80gb": "100", "a100": "4"}
 
-    found = price({f"nvidia.com/{name}": n for name, n in requests.items()}, STARTED, **spec)
+    found = pod_price({f"nvidia.com/{name}": n for name, n in requests.items()}, STARTED, **spec)
 
     assert found.running[GPU] == 7 * 10**9
 
@@ -50,7 +49,7 @@ def test_a_slice_pays_either_its_own_price_or_its_share_of_a_gpu() -> None:
     ]
     requests = {"nvidia.com/mig-1g.10gb": "7", "nvidia.com/mig-2g.20gb": "7"}
 
-    found = price(requests, STARTED, prices=prices)
+    found = pod_price(requests, STARTED, prices=prices)
 
     assert nanos({GPU: 3, "cost": 7 + 1400}).items() <= found.running.items()
 
@@ -58,7 +57,7 @@ def test_a_slice_pays_either_its_own_price_or_its_share_of_a_gpu() -> None:
 def test_expressions_see_slices_as_gpus() -> None:
     charges = [{"metrics": f"{{'example.com/gpus': podResources(object.spec)['{GPU}']}}"}]
 
-    found = price({"nvidia.com/mig-7g.80gb": "2"}, STARTED, charges=charges)
+    found = pod_price({"nvidia.com/mig-7g.80gb": "2"}, STARTED, charges=charges)
 
     assert found.usage["example.com/gpus"] == 2 * 10**9
 
@@ -69,7 +68,7 @@ def test_an_absurd_request_does_not_make_real_gpus_free(absent: str, amount: str
     """A kubelet ignores the extended resources that its node lacks, so these pods do run."""
     prices = [{"metric": metric, "perHour": "3"} for metric in (GPU, "requests.amd.com/gpu")]
 
-    found = price({"nvidia.com/gpu": "8", absent: amount}, STARTED, prices=prices)
+    found = pod_price({"nvidia.com/gpu": "8", absent: amount}, STARTED, prices=prices)
 
     assert found.running.get(GPU, 0) >= 8 * 10**9
     assert found.running.get("cost", 0) >= 24 * 10**9
@@ -104,7 +103,7 @@ def test_an_absurd_request_does_not_make_real_gpus_free(absent: str, amount: str
     ],
 )
 def test_each_vendors_devices_are_counted_although_nothing_names_them(requests, weights, whole) -> None:
-    found = price(requests, STARTED, gpuWeights=weights)
+    found = pod_price(requests, STARTED, gpuWeights=weights)
 
     expected = {f"requests.{name}": amount for name, amount in whole.items()}
     assert found.charged(()) == found.spends(()) == nanos({"pods": 1, "count/pods": 1, **expected})
@@ -114,7 +113,7 @@ def test_the_price_of_a_slice_only_replaces_that_of_its_own_vendor() -> None:
     per_hour = {GPU: "1000", "requests.amd.com/gpu": "100", "requests.amd.com/cpx_nps1": "1"}
     prices = [{"metric": metric, "perHour": rate} for metric, rate in per_hour.items()]
 
-    found = price(
+    found = pod_price(
         {"nvidia.com/gpu": "1", "amd.com/spx_nps1": "2", "amd.com/cpx_nps1": "8"},
         STARTED,
         prices=prices,

@@ -7,22 +7,16 @@ from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Price, Pricer
 from tests.helpers.objects.builders import a_meter, a_pod, a_shoot
-from tests.helpers.objects.prices import lookup_in, nanos
+from tests.helpers.objects.prices import STARTED, lookup_in, nanos, pod_price
 
 CPU = {"metric": "requests.cpu", "perHour": "2"}
-STARTED = {"startTime": "2030-01-01T00:00:00Z"}
 DEVICES = "gpu.deviceclass.resource.k8s.io/devices"
-
-
-def price(requests: dict[str, str], status: Object, **spec: object) -> Price:
-    pod = a_pod("web", "dev", requests) | {"status": status}
-    return Pricer(a_meter("pods", **spec)).price(pod, 0, lookup_in())
 
 
 def test_a_priced_metric_is_counted_although_no_quota_names_it() -> None:
     prices = [{"metric": "requests.example.com/a", "perHour": "3"}]
 
-    found = price({"example.com/a": "2", "example.com/b": "1"}, STARTED, prices=prices)
+    found = pod_price({"example.com/a": "2", "example.com/b": "1"}, STARTED, prices=prices)
 
     expected = nanos({"cost": 6, "requests.example.com/a": 2, "pods": 1, "count/pods": 1})
     assert found.charged(()) == found.spends(()) == expected
@@ -47,8 +41,8 @@ def test_a_pod_whose_expressions_fail_is_charged_its_prices() -> None:
 def test_a_pod_that_waits_spends_nothing_and_a_finished_one_is_free() -> None:
     prices = [CPU, {"metric": "count/pods", "perHour": "1"}]
 
-    waiting = price({"cpu": "1"}, {}, prices=prices)
-    finished = price({"cpu": "1"}, STARTED | {"phase": "Failed"}, prices=prices)
+    waiting = pod_price({"cpu": "1"}, {}, prices=prices)
+    finished = pod_price({"cpu": "1"}, STARTED | {"phase": "Failed"}, prices=prices)
 
     assert (waiting.usage["cost"], waiting.running) == (3 * 10**9, {})
     assert finished.usage == nanos({"count/pods": 1})
@@ -56,7 +50,7 @@ def test_a_pod_that_waits_spends_nothing_and_a_finished_one_is_free() -> None:
 
 @pytest.mark.parametrize("cpu", ["1e999", "8e18"])
 def test_a_cost_that_is_too_large_is_cut_and_not_spent(cpu: str) -> None:
-    found = price({"cpu": cpu}, STARTED, prices=[CPU])
+    found = pod_price({"cpu": cpu}, STARTED, prices=[CPU])
 
     assert found.usage["cost"] == (2**63 - 1) * 10**9
     assert "cost" not in found.running

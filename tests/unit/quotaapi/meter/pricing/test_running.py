@@ -6,15 +6,8 @@ from apis.meta.values import Object
 from quotaapi.meter.pricing.built_in import LARGE_POD_BYTES
 from quotaapi.meter.pricing.pricer import Pricer
 from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.pod_resources import INFEASIBLE, container, pod, price, resources, running
 from tests.helpers.objects.prices import lookup_in, nanos
-from tests.unit.quotaapi.meter.pricing.test_built_in import (
-    INFEASIBLE,
-    container,
-    pod,
-    price,
-    resources,
-    running,
-)
 
 STARTED = {"startTime": "2030-01-01T00:00:00Z"}
 COUNT = nanos({"count/pods": 1})

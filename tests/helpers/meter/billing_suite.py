@@ -1,4 +1,7 @@
-"""Nothing is billed that never ran. `tests/e2e/test_metering.py` runs the same class against kube-apiserver."""
+"""Tests that nothing is billed that never ran.
+
+They run against both the fake and the real kube-apiserver, so they use nothing but the two APIs.
+"""
 
 import asyncio
 from collections import Counter
@@ -6,30 +9,12 @@ from collections import Counter
 import aiohttp
 
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
-from tests.helpers.clients.api import Answer, Object
+from tests.helpers.clients.api import Object
 from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.pods import GATES, STARTED, create, pod, states
 from tests.helpers.network.ports import reserved_port
-from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.objects.builders import a_core
 from tests.helpers.waiting import until
-
-STARTED = {"status": {"phase": "Running", "startTime": "2030-01-01T00:00:00Z"}}
-GATES = [{"name": "example.com/queue"}]
-
-
-async def create(metered: MeteredCluster, obj: Object) -> Answer:
-    path = f"/api/v1/namespaces/{obj['metadata']['namespace']}/{obj['kind'].lower()}s"
-    return await metered.kube.request("POST", path, obj)
-
-
-def pod(name: str, team: str, cpu: str = "1", **spec: object) -> Object:
-    obj = a_pod(name, team, {"cpu": cpu})
-    return obj | {"spec": obj["spec"] | spec}
-
-
-async def states(metered: MeteredCluster, team: str) -> dict[str, str]:
-    answer = await metered.api.request("GET", f"namespaces/{team}/quotas/quota/usage?groupBy=object")
-    objects = [row["object"] for row in answer.body["items"][0]["rows"]]
-    return {obj["objectRef"]["name"]: obj["state"] for obj in objects}
 
 
 async def spent(metered: MeteredCluster, team: str) -> Object:
@@ -68,8 +53,8 @@ async def create_vetoed(metered: MeteredCluster, *pods: Object) -> None:
     assert (await metered.kube.request("POST", CONFIGURATIONS, veto)).status == 201
     try:
         await until(is_vetoed)
-        for pod in pods:
-            assert "veto" in (await create(metered, pod)).message
+        for vetoed in pods:
+            assert "veto" in (await create(metered, vetoed)).message
     finally:
         await metered.kube.request("DELETE", f"{CONFIGURATIONS}/veto")
 

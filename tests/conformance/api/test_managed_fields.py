@@ -16,12 +16,12 @@ from apis.meta.resource import Resource
 from apis.meta.schema.structural import ABSENT
 from apis.meta.values import Object
 from quotaapi.apiserver.registry import decoding, metadata
-from tests.conformance.api import transcript
 from tests.conformance.api.playback import USER_AGENT
 from tests.conformance.api.scenarios import SCENARIOS
 from tests.conformance.api.steps import APPLY, Request
+from tests.helpers.objects.recorded_responses import recorded_responses
 
-RECORDED = transcript.recorded()
+RECORDED = recorded_responses()
 NOW = "2024-01-01T00:00:00Z"
 
 NO_SPEC = {("merge-patch", 7): "a quota without a spec is refused here"}

@@ -18,7 +18,7 @@ from storage.etcd import wire
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.etcd.filling import call
 
-DIRECTORY = Path(__file__).parent
+DIRECTORY = Path(__file__).parents[2] / "conformance" / "stored_formats"
 NOW = datetime(2026, 12, 2, 12, tzinfo=UTC)
 _MAY_CHANGE = ("resourceVersion", "message", "warnings")
 

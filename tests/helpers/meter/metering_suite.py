@@ -1,7 +1,6 @@
-"""`quotaapi meter` as a process, between a cluster and a server.
+"""Tests of `quotaapi meter` as a process, between a cluster and a server.
 
-The cluster is a fake. `tests/e2e/test_metering.py` runs the same class against kube-apiserver, so the tests use nothing
-but the two APIs.
+They run against both the fake and the real kube-apiserver, so they use nothing but the two APIs.
 """
 
 import asyncio

@@ -1,0 +1,34 @@
+"""Installs and upgrades the chart with the real Helm, in a cluster that has no kubelet."""
+
+import os
+import shlex
+import shutil
+import subprocess
+from tempfile import TemporaryDirectory
+
+from hack.generate_chart import CHART, TEMPLATE
+from tests.helpers.kubernetes.cluster import RealCluster
+
+RELEASE = "quotaapi hack/helm-chart -n quotaapi --no-hooks"
+"""Without a kubelet, the Jobs of the chart's hooks would never finish."""
+UPGRADE = f"helm upgrade {RELEASE} --reset-then-reuse-values"
+
+
+def run_helm(cluster: RealCluster, command: str) -> str:
+    """Runs a Helm command, and returns its error, or an empty string if it succeeds.
+
+    The chart lacks the roles and the Service, because uninstalling would take them from the server that all
+    tests share.
+    """
+    with TemporaryDirectory() as folder:
+        shutil.copytree(CHART, f"{folder}/hack/helm-chart", ignore=shutil.ignore_patterns(TEMPLATE.name))
+        done = subprocess.run(
+            shlex.split(command),
+            cwd=folder,
+            env={**os.environ, "KUBECONFIG": str(cluster.admin)},
+            capture_output=True,
+            text=True,
+            timeout=120,
+            check=False,
+        )
+    return done.stderr if done.returncode else ""
