@@ -28,9 +28,9 @@ hypothesis.settings.register_profile("exhaustive", max_examples=100, deadline=No
 hypothesis.settings.load_profile("ci" if os.environ.get("CI") else "dev")
 
 _NEED_NEW_INTERPRETERS = (
-    "tests/e2e/test_meter_hostile_objects.py",
-    "tests/e2e/test_meter_process.py",
-    "tests/e2e/test_tenant_floods.py",
+    "tests/e2e/meter/test_hostile_objects.py",
+    "tests/e2e/meter/test_process.py",
+    "tests/e2e/tenant_limits/test_floods.py",
     "tests/faults/",
     "tests/integration/http/test_lifecycle.py",
 )

@@ -2,7 +2,7 @@
 validating webhooks.
 
 The tests in `tests/helpers/meter/metering_suite.py` also run against a real kube-apiserver, in
-`tests/e2e/test_metering.py`. That keeps this fake accurate, so don't add behaviour here that those tests
+`tests/e2e/meter/test_shared_suites.py`. That keeps this fake accurate, so don't add behaviour here that those tests
 don't cover.
 
 The fake has no authentication, validation, defaulting, pagination, finalizers or grace periods. It ignores

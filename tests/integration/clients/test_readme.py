@@ -1,4 +1,4 @@
-"""The README's first command and its sessions. tests/e2e/test_observe.py observes a cluster."""
+"""The README's first command and its sessions. tests/e2e/clients/test_observe.py observes a cluster."""
 
 import os
 import re

@@ -1,6 +1,6 @@
 """Outages, retries, backlogs and absurd objects: what must not make a meter the weakest part of its cluster.
 
-The cluster is a fake. `tests/e2e/test_meter_robustness.py` has the cases that need real controllers or many pods.
+The cluster is a fake. `tests/e2e/meter/test_robustness.py` has the cases that need real controllers or many pods.
 """
 
 import asyncio

@@ -1,6 +1,6 @@
 """The everyday tests of the meter, against the fake kube-apiserver.
 
-`tests/e2e/test_metering.py` repeats them against the real one.
+`tests/e2e/meter/test_shared_suites.py` repeats them against the real one.
 """
 
 from tests.helpers.meter.billing_suite import TestBilling

@@ -1,4 +1,4 @@
-"""Who may lift a binding's quota. tests/e2e/test_binding_rights.py tries every kind of API request."""
+"""Who may lift a binding's quota. tests/e2e/permissions/test_binding_rights.py tries every kind of API request."""
 
 from contextlib import nullcontext
 from unittest.mock import AsyncMock

@@ -67,7 +67,7 @@ RBAC = [
 
 
 class ShippedRoles(FakeLookups):
-    """Answers from the roles in `RBAC`. `tests/e2e/test_cluster_identity.py` asks a real kube-apiserver."""
+    """Answers from the roles in `RBAC`. `tests/e2e/fleet/test_cluster_identity.py` asks a real kube-apiserver."""
 
     async def may(self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
         own = (obj for obj in RBAC if {"name": user.name} in obj.get("subjects", ()))

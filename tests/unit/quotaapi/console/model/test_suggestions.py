@@ -1,4 +1,4 @@
-"""The quotas that `kubectl quota suggest` prints. tests/e2e/test_rollout_guide.py applies them."""
+"""The quotas that `kubectl quota suggest` prints. tests/e2e/quotas/test_rollout_guide.py applies them."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Which updates reach the meter. `tests/e2e/test_meter_updates.py` lets kube-apiserver evaluate the same conditions."""
+"""Which updates reach the meter. `tests/e2e/meter/test_updates.py` lets kube-apiserver evaluate the same conditions."""
 
 import pytest
 

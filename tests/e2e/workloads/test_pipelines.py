@@ -1,4 +1,7 @@
-"""The guide to pipelines and notebooks, with the real Airflow and JupyterHub. README.md says how to install them."""
+"""The guide to pipelines and notebooks, with the real Airflow and JupyterHub.
+
+`tests/e2e/README.md` says how to install them.
+"""
 
 import os
 import shlex

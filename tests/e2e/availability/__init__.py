@@ -1,0 +1,1 @@
+"""Namespaces that fail open, webhooks that others rewrite, and connections that fall silent."""

@@ -1,0 +1,1 @@
+"""The Helm chart's objects, permissions and upgrades. No pod runs."""

@@ -1,0 +1,1 @@
+"""Helm, Flux, Terraform, the kubectl plugin, the web UI and `quotaapi observe`."""

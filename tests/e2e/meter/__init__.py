@@ -1,0 +1,1 @@
+"""The meter: what it counts, reserves and releases, and how it is installed and restarted."""

@@ -1,0 +1,1 @@
+"""What users can and cannot do with the shipped roles."""

@@ -1,0 +1,1 @@
+"""Quotas, quota requests and the bill, as administrators use them."""

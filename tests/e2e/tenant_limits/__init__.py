@@ -1,0 +1,1 @@
+"""Tenants cannot overload the server, and ordinary clients do not notice its limits."""
