@@ -31,7 +31,11 @@ _NEED_NEW_INTERPRETERS = (
     "tests/e2e/meter/test_hostile_objects.py",
     "tests/e2e/meter/test_process.py",
     "tests/e2e/tenant_limits/test_floods.py",
-    "tests/faults/",
+    "tests/faults/fuzz/",
+    "tests/faults/hostile_clients/",
+    "tests/faults/known_bugs/",
+    "tests/faults/scenarios/",
+    "tests/faults/upgrades/",
     "tests/integration/http/test_lifecycle.py",
 )
 

@@ -1,0 +1,1 @@
+"""Comparisons with what we must stay compatible with: kube-apiserver, etcd, Gardener, Kueue and stored formats."""

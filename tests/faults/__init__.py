@@ -1,0 +1,1 @@
+"""What the server and its clients do when something goes wrong, in one folder for each kind of fault."""

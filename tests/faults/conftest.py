@@ -6,15 +6,16 @@ import pytest
 import pytest_asyncio
 
 from tests.helpers.clients.api import Api
-from tests.helpers.etcd.inspection import assert_exact, running_etcd
+from tests.helpers.etcd.default_fixtures import module_etcd, own_etcd, own_etcd_url  # noqa: F401
+from tests.helpers.etcd.inspection import assert_exact
+from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.objects.builders import a_profile
 from tests.helpers.server.process import ServerProcess
 
 
 @pytest.fixture(scope="module")
-def etcd_url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    with running_etcd(tmp_path_factory.mktemp("etcd")) as etcd:
-        yield etcd.endpoint
+def etcd_url(module_etcd: EtcdProcess) -> str:  # noqa: F811
+    return module_etcd.endpoint
 
 
 @pytest.fixture(scope="module")

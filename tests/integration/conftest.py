@@ -12,6 +12,7 @@ import pytest_asyncio
 
 from tests.helpers.clients.api import Api
 from tests.helpers.clients.cleanup import empty
+from tests.helpers.etcd.default_fixtures import module_etcd, module_etcd_url, own_etcd, own_etcd_url  # noqa: F401
 from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.server.process import ServerProcess
@@ -45,18 +46,10 @@ def verified(etcd_url: str) -> Iterator[None]:
 
 
 @pytest.fixture(scope="module")
-def module_etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdProcess]:
-    with running_etcd(tmp_path_factory.mktemp("etcd")) as etcd:
-        yield etcd
-
-
-@pytest.fixture(scope="module")
-def module_etcd_url(module_etcd: EtcdProcess) -> str:
-    return module_etcd.endpoint
-
-
-@pytest.fixture(scope="module")
-def module_server(module_etcd: EtcdProcess, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
+def module_server(
+    module_etcd: EtcdProcess,  # noqa: F811
+    tmp_path_factory: pytest.TempPathFactory,
+) -> Iterator[ServerProcess]:
     """A server that no other module uses. Return it from a fixture `server`."""
     with _server(module_etcd, tmp_path_factory.mktemp("server")) as process:
         yield process
@@ -69,15 +62,3 @@ async def api(server: ServerProcess) -> AsyncIterator[Api]:
         client = Api(session)
         yield client
         await empty(client)
-
-
-@pytest.fixture
-def own_etcd(tmp_path: Path) -> Iterator[EtcdProcess]:
-    """An etcd that the test may kill and start again."""
-    with running_etcd(tmp_path / "etcd") as etcd:
-        yield etcd
-
-
-@pytest.fixture
-def own_etcd_url(own_etcd: EtcdProcess) -> str:
-    return own_etcd.endpoint

@@ -1,0 +1,1 @@
+"""Invariants that must hold for generated inputs and histories, and the formal models."""

@@ -62,3 +62,14 @@ def test_tests_import_only_helpers_and_the_machinery_of_their_own_suite() -> Non
 )
 def test_a_forbidden_import_is_recognized(importer: str, name: str) -> None:
     assert not may_import(importer, name)
+
+
+def test_each_folder_says_what_belongs_in_it() -> None:
+    """The subfolders of `unit` and `property` need no description, since they are named after what they test."""
+    exempt = {ROOT / "tests" / "unit", ROOT / "tests" / "property"}
+    folders = {path.parent for path in SOURCES if exempt.isdisjoint(path.parent.parents)}
+    described = {
+        path.parent for path in SOURCES if path.name == "__init__.py" and ast.get_docstring(ast.parse(path.read_text()))
+    }
+
+    assert folders - described == set(), "add an __init__.py with a docstring"

@@ -1,0 +1,1 @@
+"""Compares audit events with those that were recorded from kube-apiserver."""

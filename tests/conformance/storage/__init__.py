@@ -1,0 +1,1 @@
+"""The contract that both etcd and the in-memory backend must fulfill."""

@@ -1,0 +1,1 @@
+"""A server behind a fake kube-apiserver, which provides its users, permissions and namespaces."""

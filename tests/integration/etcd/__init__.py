@@ -1,0 +1,1 @@
+"""The storage layer on a real etcd. Outages and lost responses are in `tests/faults`."""

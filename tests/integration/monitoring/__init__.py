@@ -1,0 +1,1 @@
+"""The shipped alerts, dashboards and notifications, with a real Prometheus."""

@@ -1,4 +1,7 @@
-"""Races, outages and unusual Workloads, one pass at a time. `tests/e2e/workloads/test_kueue.py` has the ordinary cases."""
+"""Races, outages and unusual Workloads, one pass at a time.
+
+`tests/e2e/workloads/test_kueue.py` has the ordinary cases.
+"""
 
 from dataclasses import dataclass
 from functools import partial

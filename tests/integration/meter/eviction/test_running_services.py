@@ -1,4 +1,7 @@
-"""What the meter counts as a running service. `tests/e2e/workloads/test_services.py` drains nodes under real controllers."""
+"""What the meter counts as a running service.
+
+`tests/e2e/workloads/test_services.py` drains nodes under real controllers.
+"""
 
 from dataclasses import dataclass
 from datetime import timedelta

@@ -108,7 +108,7 @@ async def caught_up(api: Api, informers: Sequence[Informer]) -> None:
     version = int(answer.body["metadata"]["resourceVersion"])
     async with asyncio.timeout(SECONDS):
         for informer in informers:
-            while informer.version < version:  # noqa: ASYNC110
+            while informer.version < version:
                 await asyncio.sleep(0.1)
 
 

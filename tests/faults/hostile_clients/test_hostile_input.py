@@ -13,7 +13,7 @@ import aiohttp
 import pytest
 
 from tests.faults.footprint import metrics
-from tests.faults.hostile_requests import (
+from tests.faults.hostile_clients.hostile_requests import (
     BODIES,
     JSON,
     REQUESTS,

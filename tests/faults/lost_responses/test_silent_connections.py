@@ -19,6 +19,7 @@ from storage.etcd.client import Client
 from storage.versioner import revision_of
 from tests.helpers.background import run_during_test
 from tests.helpers.clients.api import Api
+from tests.helpers.clients.cleanup import empty
 from tests.helpers.etcd.inspection import current_revision
 from tests.helpers.network.fault_proxy import FaultProxy, fault_proxy
 from tests.helpers.network.silence import proxied
@@ -33,8 +34,9 @@ IDLE = 5
 
 
 @pytest.fixture
-def server(module_server: ServerProcess) -> ServerProcess:
-    return module_server
+async def api(api: Api) -> Api:
+    await empty(api)
+    return api
 
 
 @pytest.fixture

@@ -1,0 +1,1 @@
+"""Clients that send malicious requests, or that never read their responses."""

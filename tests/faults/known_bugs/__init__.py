@@ -1,0 +1,1 @@
+"""Bugs that were reported in other systems with quotas."""

@@ -1,0 +1,1 @@
+"""A response never arrives, or a request arrives twice, so the sender has to find out what happened."""

@@ -1,0 +1,1 @@
+"""A server or etcd is killed, unreachable or full."""

@@ -1,0 +1,1 @@
+"""The storage layer during outages, without a server, and with every installed etcd binary."""

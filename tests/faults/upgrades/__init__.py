@@ -1,0 +1,1 @@
+"""Rollouts, rollbacks, and records that another release has written."""

@@ -1,0 +1,1 @@
+"""Admission webhooks, policies and plugins in a whole server."""

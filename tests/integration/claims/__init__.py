@@ -1,0 +1,1 @@
+"""QuotaClaims that programs create through the API."""

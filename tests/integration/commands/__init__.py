@@ -1,0 +1,1 @@
+"""The subcommands of `quotaapi`, such as backup, export and verify."""

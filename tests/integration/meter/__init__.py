@@ -1,0 +1,1 @@
+"""The meter between a fake kube-apiserver and a real server."""

@@ -1,0 +1,1 @@
+"""The audit log, metrics and traces of a server."""

@@ -1,0 +1,1 @@
+"""The OpenAPI documents, and what kubectl does with them."""

@@ -1,0 +1,1 @@
+"""Limits, child quotas, quota requests and reports."""

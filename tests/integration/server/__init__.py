@@ -1,0 +1,1 @@
+"""The generic parts of a whole server, such as field ownership, watches and certificates."""

@@ -1,0 +1,1 @@
+"""The costs, lifetimes and limit ranges of Shoots."""
