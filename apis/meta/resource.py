@@ -49,7 +49,7 @@ class Resource:
     * `singular` is the singular name in discovery. It is empty if a kind in another group already
       uses that name.
     * `has_status` adds the /status subresource.
-    * `max_bytes` limits the object's size as JSON, excluding its status. Ordinary users are only allowed a
+    * `max_bytes` limits the object's size as JSON, excluding its status. Tenants are only allowed a
       fraction of this size, which leaves space for data that administrators and the server add later.
     * `max_content_bytes` limits the object's size as JSON, excluding its metadata. If it is 0, only the
       store's limit applies.

@@ -2,8 +2,16 @@
 
 from collections.abc import Mapping
 from dataclasses import field
+from typing import Final
 
 from apis.meta.values import valueclass
+
+EXEMPTING_VERB: Final = "bypass"
+EXEMPTING_RESOURCE: Final = "tenantlimits"
+"""Whoever lacks this permission cluster-wide is a *tenant*, both for requests and for stored objects.
+
+The resource only exists in RBAC rules.
+"""
 
 _SERVICE_ACCOUNT = "system:serviceaccount:"
 

@@ -5,13 +5,11 @@ memory for everyone.
 
 Each kind has a maximum size. The status doesn't count towards it.
 
-*Ordinary users* are limited to an eighth of that size. The rest is reserved for data that administrators,
-controllers and the server add later, so that a user can't block those additions by filling the object up. An
-ordinary user is anyone who isn't allowed to update the object's status. That can include a department admin
-who writes a Quota.
+Tenants (see `apis.meta.user`) are limited to an eighth of that size. The rest is reserved for data that administrators,
+controllers and the server add later, so that a tenant can't block those additions by filling the object up. The owners
+of a Shoot's quotas may use that reserve too, because they set its expiration.
 
-The lower size limit has two exceptions. It doesn't apply to the other kinds that only the server's operator
-writes. And for a Shoot, it doesn't apply to users who are allowed to update one of the Shoot's quotas.
+The limits for tenants don't apply to the kinds that only administrators write.
 
 A limit for each namespace isn't enough, because one team can have many. So every namespace has a small guaranteed
 space for each kind, and whatever exceeds it comes from a space that all namespaces share. A namespace may take a fifth
@@ -23,8 +21,8 @@ The claims of meters are counted apart from other claims, because there are many
 * The meter of a shared cluster is trusted, so its claims have no limit and take nothing from tenants.
 * A tenant decides what runs in a Shoot. The claims of all Shoots have a larger space, which is divided in the same way.
 
-Such a meter may update the status of claims. So for claims, the status takes space too, and only users who may
-update it in all namespaces are exempt.
+That space is the only limit for tenants that applies to these claims. A Shoot's meter writes their status, so a claim's
+status takes space too.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -48,18 +46,18 @@ from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.storage.footprint import footprint
+from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB
 from apis.meta.values import Object
 
-_USER_SHARE: Final = 1 / 8
-"""The fraction of a kind's maximum size (`max_bytes`) that non-administrators may use.
+_TENANT_SHARE: Final = 1 / 8
+"""The fraction of a kind's maximum size (`max_bytes`) that tenants may use.
 
 For a Shoot, the result is below the size limit on annotations, so administrators can always add more
 annotations.
 """
 
-_USER_MARGIN: Final = 1.25
-"""Lets non-administrators edit an object that others have enlarged, up to this multiple of their usual size
-limit.
+_TENANT_MARGIN: Final = 1.25
+"""Lets tenants edit an object that others have enlarged, up to this multiple of their usual size limit.
 
 If there were no such limit, a user could keep replacing the others' additions with padding, until the object
 had no space left for more additions.
@@ -75,8 +73,8 @@ _SHOOTS_SHARED_BYTES_PER_OBJECT: Final = 180 * 1024
 all share 88 MiB. A namespace that is alone can then have 5,000 claims, like one in a shared cluster.
 """
 
-_MAX_USER_LABELS: Final = 100
-"""The maximum number of labels that ordinary users may put on an object."""
+_MAX_TENANT_LABELS: Final = 100
+"""The maximum number of labels that tenants may put on an object."""
 
 
 class Space(NamedTuple):
@@ -101,7 +99,7 @@ class Space(NamedTuple):
 class StorageLimits:
     """Limits the size of objects, and the number of objects in a namespace.
 
-    Non-administrators may create up to `max_objects` objects of each kind in a namespace. A value of 0 means
+    Tenants may create up to `max_objects` objects of each kind in a namespace. A value of 0 means
     unlimited. `footprints` returns the bytes that a resource's objects take in a space, by the key prefix of their
     namespace.
     """
@@ -125,33 +123,39 @@ class StorageLimits:
         return operation != DeleteAttributes.operation
 
     async def validate(self, attributes: Attributes) -> None:
-        if attributes.obj is None:
+        resource = attributes.resource
+        obj = attributes.obj
+        if obj is None or (attributes.subresource and resource is not QUOTA_CLAIM):
             return
+        by_tenant = _is_open_to_tenants(resource) and await self._is_tenant(attributes)
         if attributes.subresource:
-            if attributes.resource is QUOTA_CLAIM and await self._is_tenant(attributes):
+            if by_tenant:
                 attributes.relied_on[REPORTED_BY_TENANT] = True
-                await self._check_space(attributes, attributes.obj)
+                self._check_space(attributes, obj)
             return
-        await self._check_size(attributes, attributes.obj)
-        await self._check_space(attributes, attributes.obj)
-        await self._check_labels(attributes, attributes.obj)
-        is_counted = isinstance(attributes, CreateAttributes) and self._max_objects
-        if is_counted and await self._is_ordinary_user(attributes):
-            await self._limit_count(attributes)
+        is_meters_claim = bool(resource.space(obj))
+        has_lower_limits = by_tenant and not is_meters_claim
+        await self._check_size(attributes, obj, has_lower_limit=has_lower_limits)
+        if by_tenant:
+            self._check_space(attributes, obj)
+        if has_lower_limits:
+            _check_labels(attributes, obj)
+            if isinstance(attributes, CreateAttributes) and self._max_objects:
+                await self._limit_count(attributes)
 
-    async def _check_size(self, attributes: Attributes, obj: Object) -> None:
+    async def _check_size(self, attributes: Attributes, obj: Object, *, has_lower_limit: bool) -> None:
         """Raises 413 if an object is too large. An object that was already too large may keep its size or shrink."""
         resource = attributes.resource
         old = attributes.old
         size = _size(obj)
-        max_user_bytes = int(resource.max_bytes * _USER_SHARE)
-        if size <= max_user_bytes or (old is not None and codec.json_equal(obj, old)):
+        max_tenant_bytes = int(resource.max_bytes * _TENANT_SHARE)
+        if size <= max_tenant_bytes or (old is not None and codec.json_equal(obj, old)):
             return
         grows = old is None or size > _size(old)
-        if not grows and size <= max_user_bytes * _USER_MARGIN:
+        if not grows and size <= max_tenant_bytes * _TENANT_MARGIN:
             return
-        if await self._is_ordinary_user(attributes) and not await self._is_quota_owner(attributes, obj):
-            allowed = f"the maximum for non-administrators is {max_user_bytes}"
+        if has_lower_limit and not await self._is_quota_owner(attributes, obj):
+            allowed = f"the maximum for tenants is {max_tenant_bytes}"
         elif grows and size > resource.max_bytes:
             allowed = f"the maximum is {resource.max_bytes}"
         else:
@@ -161,7 +165,7 @@ class StorageLimits:
             f"and managedFields, but {allowed}"
         )
 
-    async def _check_space(self, attributes: Attributes, obj: Object) -> None:
+    def _check_space(self, attributes: Attributes, obj: Object) -> None:
         """Raises 413 if a tenant takes a namespace above its share of the server's memory."""
         resource = attributes.resource
         space_name = resource.space(obj)
@@ -173,7 +177,7 @@ class StorageLimits:
         prefix = resource_prefix(resource.plural, attributes.namespace)
         growth = _growth(resource, obj, attributes.old)
         wanted = footprints.get(prefix, 0) + growth
-        if growth <= 0 or wanted <= space.guaranteed or not await self._is_tenant(attributes):
+        if growth <= 0 or wanted <= space.guaranteed:
             return
         allowed = space.for_namespace(used for other, used in footprints.items() if other != prefix)
         if wanted > allowed:
@@ -183,17 +187,6 @@ class StorageLimits:
                 f"would take {wanted // 1024} KiB, but its share of the server's memory is {allowed // 1024} KiB, "
                 "given what other namespaces use: delete some, or ask an administrator to raise the server's "
                 f"--max-objects-per-namespace (now {self._max_objects}) and its memory limit"
-            )
-
-    async def _check_labels(self, attributes: Attributes, obj: Object) -> None:
-        """Raises 413 if an ordinary user adds more labels than are allowed."""
-        count = _label_count(obj)
-        old = attributes.old
-        allowed = max(_MAX_USER_LABELS, 0 if old is None else _label_count(old))
-        if count > allowed and await self._is_ordinary_user(attributes):
-            raise errors.entity_too_large(
-                f'{attributes.resource.kind} "{attributes.name}" has {count} labels, but the '
-                f"maximum for non-administrators is {_MAX_USER_LABELS}"
             )
 
     async def _limit_count(self, attributes: Attributes) -> None:
@@ -213,18 +206,8 @@ class StorageLimits:
             limits.check(attributes, await self._count(limits.prefix))
 
     async def _is_tenant(self, attributes: Attributes) -> bool:
-        """Like `_is_ordinary_user`, but also true for someone who observes claims in only some namespaces."""
-        if attributes.resource is not QUOTA_CLAIM:
-            return await self._is_ordinary_user(attributes)
-        return not await self._rights.may(attributes.user, "update", GROUP, f"{QUOTA_CLAIM.plural}/status", "", "")
-
-    async def _is_ordinary_user(self, attributes: Attributes) -> bool:
-        resource = attributes.resource
-        if resource.writers == "operator" and resource is not QUOTA:
-            return False
-        # The check omits the object's name, so that one cached answer serves the whole namespace.
-        status = f"{resource.plural}/status"
-        return not await self._rights.may(attributes.user, "update", resource.group, status, attributes.namespace, "")
+        # The request limits have just asked the same question, so the answer is cached.
+        return not await self._rights.may(attributes.user, EXEMPTING_VERB, GROUP, EXEMPTING_RESOURCE, "", "")
 
     async def _is_quota_owner(self, attributes: Attributes, obj: Object) -> bool:
         if attributes.resource.plural != SHOOTS:
@@ -235,6 +218,22 @@ class StorageLimits:
             if await self._rights.may(attributes.user, "update", GROUP, *split_object_key(quota)):
                 return True
         return False
+
+
+def _is_open_to_tenants(resource: Resource) -> bool:
+    # Department admins write Quotas.
+    return resource.writers != "operator" or resource is QUOTA
+
+
+def _check_labels(attributes: Attributes, obj: Object) -> None:
+    """Raises 413 if a tenant adds more labels than are allowed."""
+    count = _label_count(obj)
+    old = attributes.old
+    if count > max(_MAX_TENANT_LABELS, 0 if old is None else _label_count(old)):
+        raise errors.entity_too_large(
+            f'{attributes.resource.kind} "{attributes.name}" has {count} labels, but the '
+            f"maximum for tenants is {_MAX_TENANT_LABELS}"
+        )
 
 
 def _growth(resource: Resource, obj: Object, old: Object | None) -> int:

@@ -82,7 +82,7 @@ class CountLimits:
     """The limits on the number of objects stored under `prefix`.
 
     `hard` contains the ResourceQuota limits from `hard_counts`. `ceiling` is the server's own maximum for
-    non-administrators, or None.
+    tenants, or None.
     """
 
     hard: Sequence[tuple[str, str]]
@@ -102,7 +102,7 @@ class CountLimits:
         if self.ceiling is not None and used >= self.ceiling:
             raise attributes.forbidden(
                 f"{WORTH_A_RETRY} namespace {attributes.namespace} already has {used} "
-                f"{attributes.resource.plural}, and the maximum for non-administrators is "
+                f"{attributes.resource.plural}, and the maximum for tenants is "
                 f"{self.ceiling}: delete some, or ask an administrator to raise "
                 "--max-objects-per-namespace"
             )

@@ -32,7 +32,7 @@ from aiohttp import web
 
 from apis.meta import errors
 from apis.meta.request_cost import TICKET, Ticket
-from apis.meta.user import is_service_account
+from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB, is_service_account
 from apis.meta.values import GroupVersion
 from quotaapi.apiserver.auth.interface import MASTERS, Authorizer, Identify
 from quotaapi.apiserver.endpoints.request.body import decoding_weight
@@ -92,8 +92,8 @@ def with_request_limits(
         method="",
         path="",
         query="",
-        verb=limits.EXEMPTING_VERB,
-        resource=limits.EXEMPTING_RESOURCE,
+        verb=EXEMPTING_VERB,
+        resource=EXEMPTING_RESOURCE,
         group=served.group,
         version=served.version,
     )

@@ -10,18 +10,14 @@ from typing import Final, NamedTuple
 
 from apis.meta import errors, metrics
 from apis.meta.request_cost import Ticket
-from apis.meta.user import UserInfo, tenant_of
+from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB, UserInfo, tenant_of
 from quotaapi.apiserver.tenants.fair_sharing import FairQueue, Limit, Pool
 
 _KIB: Final = 1024
 _MIB: Final = 1024 * _KIB
 
-EXEMPTING_VERB: Final = "bypass"
-EXEMPTING_RESOURCE: Final = "tenantlimits"
-"""This resource only exists in RBAC rules."""
-
 SEPARATING_VERB: Final = "own"
-"""With this verb on that resource, a service account has its own limits, and doesn't share those of its namespace."""
+"""With this verb on `tenantlimits`, a service account has its own limits, and doesn't share those of its namespace."""
 
 MAX_BODY_BYTES: Final = 256 * _KIB
 """Twice the size of the largest object that a tenant may store."""

@@ -25,9 +25,10 @@ from apis.garden.v1beta1.register import (
 from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
 from apis.group import GROUP
 from apis.meta.resource import Resource, Writers
+from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
-from quotaapi.apiserver.tenants.limits import EXEMPTING_RESOURCE, EXEMPTING_VERB, SEPARATING_VERB
+from quotaapi.apiserver.tenants.limits import SEPARATING_VERB
 from quotaapi.kube.kube_api import BATCH
 
 _RBAC = "rbac.authorization.k8s.io"

@@ -225,7 +225,7 @@ def _add_admission_flags(add: _Add) -> None:
     )  # fmt: skip
     add(
         "--max-objects-per-namespace", type=non_negative, metavar="N",
-        help="the maximum number of objects of each kind that non-administrators can store in a "
+        help="the maximum number of objects of each kind that tenants can store in a "
         "namespace, which also scales the memory for them; 0 means no limit (default 500)",
     )  # fmt: skip
     add(

@@ -182,6 +182,7 @@ class FakeLookups:
         self.prices: Mapping[str, Any] | None = None
         self.namespace_annotations: dict[tuple[str, str], str] = {}
         self.quota_owners: set[tuple[str, str]] = set()
+        self.exempt: set[str] = set()
         self.unreadable: set[tuple[str, str, str]] = set()
         self.missing_secrets: set[tuple[str, str]] = set()
         self.asked: list[str] = []
@@ -205,6 +206,8 @@ class FakeLookups:
 
     async def may(self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
         self.asked.append(f"{verb} {resource} {namespace}/{name}")
+        if verb == "bypass":
+            return user.name in self.exempt
         if verb == "update":
             return (user.name, f"{namespace}/{name}") in self.quota_owners
         return (resource, namespace, name) not in self.unreadable

@@ -53,14 +53,14 @@ async def answers(post: Post, *items: object, **options: Any) -> list[Any]:
     return sorted(lines, key=lambda line: line["index"])
 
 
-async def codes(post: Post, *items: object) -> list[int]:
-    return [line["code"] for line in await answers(post, *items)]
+async def codes(post: Post, *items: object, **options: Any) -> list[int]:
+    return [line["code"] for line in await answers(post, *items, **options)]
 
 
 async def test_each_item_has_its_own_answer_and_a_failure_is_logged(server, post, namespace) -> None:
     path = claims(namespace)
     long = {"long": "x" * 200_000}
-    assert await codes(post, create(namespace, "old", annotations=long)) == [201]
+    assert await codes(post, create(namespace, "old", annotations=long), group="system:masters") == [201]
 
     found = await answers(
         post,

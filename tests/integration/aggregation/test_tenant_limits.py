@@ -135,7 +135,7 @@ async def test_a_small_patch_counts_with_all_that_it_stores(cluster, connect, na
     cluster.add_namespace(namespace, labels=here)
     quota = a_quota(namespace=namespace, scope="shared", metrics={"cpu": "1k"}, selects=here)
     claim = a_claim(metrics={"cpu": "1"}, namespace=namespace, binding=None)
-    size = 200_000
+    size = 30_000 if padded == "object" else 200_000
     (claim if padded == "object" else quota)["metadata"]["annotations"] = {"padding": "x" * size}
     await Api(connect(EXEMPT)).have(quota)
     await Api(connect(EXEMPT)).have(claim)

@@ -1,4 +1,4 @@
-"""An ordinary user cannot fill the store, block the requests of others, or hide a deletion from the provisioner."""
+"""A tenant cannot fill the store, block the requests of others, or hide a deletion from the provisioner."""
 
 import asyncio
 from collections.abc import Iterator
@@ -75,7 +75,7 @@ class Tenant:
         )
 
     async def filled(self, kind: str) -> Object:
-        """Creates an object that an ordinary user has padded to the last byte."""
+        """Creates an object that a tenant has padded to the last byte."""
         obj = self.new(kind)
         assert (await self.create("developer", obj))[0] == 201
         _, stored = await self.patch("developer", obj, annotated("padding", "x"))
@@ -100,7 +100,7 @@ def padded(obj: Object, size: int) -> Object:
 
 
 def may(spec: Object) -> bool:
-    """Decides a SubjectAccessReview. The user `owner` is an ordinary user who may also update quotas."""
+    """Decides a SubjectAccessReview. The user `owner` is a tenant who may also update quotas."""
     asked = spec["resourceAttributes"]
     if spec["user"] not in ("developer", "owner"):
         return True
@@ -115,6 +115,7 @@ def may(spec: Object) -> bool:
 async def tenant(server: BehindCluster, cluster: Cluster, namespace: str) -> Tenant:
     cluster.secrets.add((namespace, "account"))
     cluster.may = may
+    cluster.exempt = {"operator", "provisioner"}
     tenant = Tenant(server, namespace)
     for obj in (
         a_profile(name=namespace),
@@ -130,7 +131,7 @@ async def test_a_user_cannot_store_a_large_object(tenant: Tenant, kind: str) -> 
     status, body = await tenant.create("developer", padded(tenant.new(kind), MAX_USER_BYTES[kind]))
 
     assert status == 413
-    assert mentions(body["message"], "non-administrators", MAX_USER_BYTES[kind])
+    assert mentions(body["message"], "tenants", MAX_USER_BYTES[kind])
 
 
 @pytest.mark.parametrize("kind", ["QuotaRequest", "PrivateSecretBinding"])
@@ -147,7 +148,7 @@ async def test_users_get_exactly_the_allowed_number_of_objects(tenant: Tenant, k
 
     refusals = [body["message"] for status, body in answers if status != 201]
     assert len(refusals) == 8 - MAX_OBJECTS
-    assert all(f"non-administrators is {MAX_OBJECTS}: delete some" in text for text in refusals)
+    assert all(f"tenants is {MAX_OBJECTS}: delete some" in text for text in refusals)
     assert (await tenant.create("operator", tenant.new(kind)))[0] == 201
 
 
@@ -185,7 +186,6 @@ def test_a_hundred_greedy_namespaces_take_little_memory_and_leave_some(turns: li
 
 
 async def test_a_department_admin_cannot_fill_the_store_with_quotas(tenant: Tenant) -> None:
-    """Like `developer`, a department admin may create quotas but may not update their status."""
     namespace = tenant.namespace
 
     def child(name: str) -> Object:

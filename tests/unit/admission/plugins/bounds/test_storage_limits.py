@@ -29,9 +29,7 @@ SHARED_METER = UserInfo("shared-meter", ())
 @pytest.fixture
 async def registry() -> AsyncIterator[StoredRegistry]:
     lookups = FakeLookups()
-    lookups.quota_owners = {
-        (user.name, f"{namespace}/") for user in (SHOOT_METER, SHARED_METER) for namespace in (*NAMESPACES, "lab")
-    } | {(SHARED_METER.name, "/")}
+    lookups.exempt = {SHARED_METER.name}
 
     async def validate(attributes: Attributes) -> None:
         await stored.reader.current_version()

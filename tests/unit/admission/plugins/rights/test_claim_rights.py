@@ -239,15 +239,17 @@ async def test_an_object_count_does_not_refuse_the_empty_claim_of_an_observer(
         await validate(lookups, write(CLAIMANT, EMPTY), full)
 
 
-async def test_the_number_of_claims_in_a_namespace_is_bounded_only_for_claimants(
-    lookups: FakeLookups,
-) -> None:
+async def test_the_number_of_a_tenants_claims_is_bounded_unless_a_meter_keeps_them(lookups: FakeLookups) -> None:
     full = StorageLimits(lookups, lookups, AsyncMock(return_value=500), lambda _resource, _space: {}, max_objects=500)
     common = QUOTA_CLAIM, NAMESPACE, "claim"
+    metered = a_shoots_claim("dev")
+    metered["metadata"]["name"] = "metered.pod"
 
-    await full.validate(CreateAttributes(*common, OBSERVER, PLAIN, dry_run=True))
-    with raises_status(403, 500, "--max-objects-per-namespace"):
-        await full.validate(CreateAttributes(*common, CLAIMANT, PLAIN, dry_run=True))
+    await full.validate(CreateAttributes(*common, OPERATOR, PLAIN, dry_run=True))
+    await full.validate(CreateAttributes(*common, SHOOT_METER, metered, dry_run=True))
+    for tenant in (CLAIMANT, OBSERVER):
+        with raises_status(403, 500, "--max-objects-per-namespace"):
+            await full.validate(CreateAttributes(*common, tenant, PLAIN, dry_run=True))
 
 
 async def test_a_binding_that_waits_for_its_secret_admits_no_increase(lookups: FakeLookups) -> None:
