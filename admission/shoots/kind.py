@@ -186,7 +186,7 @@ def repriced_header(record: Record, shoot: Object, profile: Record | None) -> He
         return None
     header = header_of(priced, shoot, shoot, stored)
     is_same = (header.charge, header.prices) == (stored.charge or {}, stored.prices or {})
-    # A shoot from format 5 has no line items yet. One whose items didn't fit into the ledger has an empty map.
+    # An imported shoot may have no line items yet. One whose items didn't fit into the ledger has an empty map.
     lacks_items = stored.items is None and header.items is not None
     return None if is_same and not lacks_items else header
 

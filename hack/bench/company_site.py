@@ -12,17 +12,14 @@ import signal
 import subprocess
 import time
 import urllib.request
-from base64 import b64decode, b64encode
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-import orjson
-
 from hack.bench import clients, past_days, servers
 from hack.bench.cluster import wait
-from hack.bench.company import FIRST_TEAM, FIRST_TEAM_PATH, Company
+from hack.bench.company import FIRST_TEAM_PATH, Company
 from hack.bench.report import say
 from hack.bench.servers import TOKEN, BenchError, Server
 from hack.bench.workloads import Object
@@ -190,12 +187,6 @@ class Site:
         if done.returncode:
             raise BenchError(f"the report of {self.name} failed:\n{done.stderr}")
         return done.stdout
-
-    def stored_format(self) -> int:
-        """Returns the number of the format in which this checkout has stored a quota."""
-        key = b64encode(f"/registry/garden.sapcloud.io/quotas/{FIRST_TEAM}".encode()).decode()
-        (pair,) = self.etcd_request("kv/range", {"key": key})["kvs"]
-        return int(orjson.loads(b64decode(pair["value"]).splitlines()[0])["v"])
 
     def defragment(self) -> None:
         """Shrinks etcd's database to its live data."""

@@ -1,7 +1,6 @@
 """Writes the company's spending history directly into etcd, as the leader would have recorded it.
 
 This is the only benchmark module that imports quotaapi. It does so in order to always write the current storage format.
-It can also write format 5, so that a checkout from before the first release can be compared with this one.
 """
 
 import asyncio
@@ -12,10 +11,9 @@ from datetime import date, timedelta
 from itertools import groupby
 
 from admission.quota.history.spending_history import add_days
-from admission.quota.model.books import Day, Owners, OwningQuota, encode_amounts
+from admission.quota.model.books import Day, Owners, OwningQuota
 from admission.quota.model.line_items import LineItem
 from apis.garden.storage_keys import account_index_prefix
-from apis.meta.encoding import codec
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import NanoHours
@@ -45,24 +43,17 @@ _ITEMS = (
 _Pair = tuple[str, bytes]
 
 
-def store(
-    etcd: Etcd,
-    company: Company,
-    uids: Mapping[str, str],
-    today: date,
-    days: int,
-    stored_format: int,
-) -> None:
+def store(etcd: Etcd, company: Company, uids: Mapping[str, str], today: date, days: int) -> None:
     """Stores each namespace's spending for each of the last `days` days before today.
 
     `uids` maps each quota's `namespace/name` to its UID.
     """
     dates = [today - timedelta(age) for age in range(days, 0, -1)]
-    for batch in _batches(_records(company, uids, dates, stored_format)):
+    for batch in _batches(_records(company, uids, dates)):
         txn_id = secrets.token_hex(8).encode()
         puts = []
         for position, (key, body) in enumerate(batch):
-            write_id = records.write_id(position, txn_id).replace(b'"v":%d' % records.FORMAT, b'"v":%d' % stored_format)
+            write_id = records.write_id(position, txn_id)
             puts.append(_put(key, write_id + records.rest(NO_HEADER, body)))
         asyncio.run(clients.request(etcd, "POST", "/v3/kv/txn", {"success": puts}))
 
@@ -80,7 +71,7 @@ def _batches(pairs: Iterable[_Pair]) -> Iterator[list[_Pair]]:
     yield batch
 
 
-def _records(company: Company, uids: Mapping[str, str], dates: list[date], stored_format: int) -> Iterator[_Pair]:
+def _records(company: Company, uids: Mapping[str, str], dates: list[date]) -> Iterator[_Pair]:
     pod_hours = 24 * company.claims_per_namespace
     daily = {metric: nanos_of(amount) * pod_hours for metric, amount in POD.items()}
     item_metrics = {item.encode(): item.metric for item in _ITEMS}
@@ -96,20 +87,9 @@ def _records(company: Company, uids: Mapping[str, str], dates: list[date], store
         for number, workspace in enumerate(company.team_namespaces()):
             owners = _owners(workspace, uids)
             days = [day(when, number, owners) for when in of_month]
-            if stored_format == records.FORMAT:
-                yield from add_days(lambda _key: None, workspace.namespace, days).items()
-            else:
-                yield from _in_format_5(workspace.namespace, days)
+            yield from add_days(lambda _key: None, workspace.namespace, days).items()
             for quota in owners.quotas:
                 yield account_index_prefix(month, quota.name) + workspace.namespace, b"{}"
-
-
-def _in_format_5(namespace: str, days: Iterable[Day]) -> Iterator[_Pair]:
-    for day in days:
-        yield (
-            f"~days/{day.date}/{namespace}",
-            codec.encode({"spent": encode_amounts(day.spent), **day.owners.encode()}),
-        )
 
 
 def _owners(workspace: TeamNamespace, uids: Mapping[str, str]) -> Owners:

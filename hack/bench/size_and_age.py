@@ -96,7 +96,7 @@ class SizeAndAge:
         every_metadata = (quota["metadata"] for quota in quotas)
         uids = {f"{metadata['namespace']}/{metadata['name']}": metadata["uid"] for metadata in every_metadata}
         with site.stopped():
-            past_days.store(site.etcd, site.company, uids, self._today, self._days, site.stored_format())
+            past_days.store(site.etcd, site.company, uids, self._today, self._days)
             site.defragment()
 
     def _background_work(self, site: Site) -> dict[str, list[float]]:

@@ -26,8 +26,10 @@ FORMAT = 6
 docs/reference/compatibility.md.
 """
 
-_PILOT_FORMAT = 5
-"""The last format before the first release. Only `quotaapi import` reads it."""
+PILOT_FORMAT = 5
+"""The last format before the first release. No release reads it."""
+
+PILOT_ADVICE = 'To keep the data, follow the steps under "Data in format 5" in CHANGELOG.md'
 
 _START = b'{"v":%d,"p":"' % FORMAT
 _WRITE_ID = _START + b'%03d","t":"%b"'
@@ -129,11 +131,8 @@ def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:
         version = wire.decode(line).get("v") if newline else None
     except (ValueError, AttributeError):
         version = None
-    if version == _PILOT_FORMAT:
-        what = (
-            f"is stored in format {version}, and this release reads format {FORMAT}. To convert "
-            "the data, run `quotaapi export` with the old version and `quotaapi import` with this one"
-        )
+    if version == PILOT_FORMAT:
+        what = f"is stored in format {version}, and this release reads format {FORMAT}. {PILOT_ADVICE}"
     elif version not in (None, FORMAT):
         what = f"is stored in format {version!r}, which this server does not know"
     else:

@@ -18,9 +18,8 @@ from typing import IO, Final, NamedTuple
 
 from apis.meta.storage.record import HEADER_FIELDS, Header, Record
 from apis.meta.values import Object
-from quotaapi.cli.transfer import format_5
 from storage.etcd import wire
-from storage.etcd.records import FORMAT
+from storage.etcd.records import FORMAT, PILOT_ADVICE, PILOT_FORMAT
 
 _KIND: Final = "QuotaapiExport"
 
@@ -96,12 +95,11 @@ def check_export(file: IO[bytes]) -> Summary:
 
 
 def read_records(file: IO[bytes]) -> Iterator[Record]:
-    """Yields the records of an export that has passed `check_export`, in the current format. Their revisions are 0."""
+    """Yields the records of an export that has passed `check_export`. Their revisions are 0."""
     file.seek(0)
-    lines = _lines(file)
-    _, _, first = next(lines)
-    records = (_record(number, fields) for number, _, fields in lines if "key" in fields)
-    yield from format_5.convert(records) if first["format"] == format_5.FORMAT else records
+    for number, _, fields in _lines(file):
+        if "key" in fields:
+            yield _record(number, fields)
 
 
 def _lines(file: IO[bytes]) -> Iterator[tuple[int, bytes, Object]]:
@@ -124,11 +122,12 @@ def _check_first_line(fields: Object) -> None:
             "its first line isn't that of a file from `quotaapi export`. If the file is compressed, "
             "decompress it first. If it is an etcd snapshot, use `quotaapi restore`"
         )
-    if fields.get("format") not in (format_5.FORMAT, FORMAT):
-        raise InvalidExport(
-            f"it is in format {fields.get('format')!r}, and this release reads formats "
-            f"{format_5.FORMAT} to {FORMAT}. Import it with the release that exported it, or with a later one"
+    version = fields.get("format")
+    if version != FORMAT:
+        advice = (
+            PILOT_ADVICE if version == PILOT_FORMAT else "Import it with the release that exported it, or a later one"
         )
+        raise InvalidExport(f"it is in format {version!r}, and this release reads format {FORMAT}. {advice}")
 
 
 def _record(number: int, fields: Object) -> Record:

@@ -24,29 +24,6 @@ from tests.helpers.server.timed_installation import timed_installation
 
 FILES = [file for folder in sample_folders() for file in sorted(folder.glob("*.jsonl"))]
 
-RENAMED_AFTER_FORMAT_5 = {
-    '"asOf"': '"observedTime"',
-    '"decidedAt"': '"decisionTime"',
-    '"renewsAt"': '"renewalTime"',
-    '"runsOutAt"': '"exhaustionTime"',
-    '"until"': '"expirationTime"',
-    '"f:until"': '"f:expirationTime"',
-    '"rate"': '"running"',
-    "usage?include=bill&": "bill?",
-    '"Refuse"': '"Deny"',
-    '"time":"2026-12-03T00:00:00Z"': '"scheduledTime":"2026-12-03T00:00:00Z"',
-    '"eviction":{"quota":"garden-trial/once"': '"eviction":{"quotaRef":{"namespace":"garden-trial","name":"once"}',
-}
-"""Replacements in the text of the answers. They deliberately share no code with the import's conversion."""
-
-
-def recorded_answers(folder: Path) -> dict[str, Object]:
-    text = orjson.dumps(orjson.loads((folder / "answers.json").read_bytes())).decode()
-    if folder.name == "format-5":
-        for old, new in RENAMED_AFTER_FORMAT_5.items():
-            text = text.replace(old, new)
-    return dict(orjson.loads(text))
-
 
 def facts(answers: dict[str, Object]) -> Object:
     """Reduces each report to its amounts and their owners. Lists of objects are kept whole, except for Meters."""
@@ -55,9 +32,6 @@ def facts(answers: dict[str, Object]) -> Object:
         if "bill" in path:
             bill = answer["items"][0] if "items" in answer else answer.get("bill", answer)
             rows = [picked(row, "name date labels spent correction") for row in bill["rows"]]
-            if "groupBy=quota" in path:
-                # Format 5's answers have no row for the namespaces without a quota.
-                rows = [row for row in rows if row["name"]]
             found[path] = {"rows": rows}
             if "gaps" in bill:
                 found[path]["gaps"] = bill["gaps"]
@@ -103,7 +77,7 @@ def differences(old: object, new: object, path: str = "") -> Iterator[str]:
 @pytest.mark.integration
 @pytest.mark.parametrize("file", FILES, ids=lambda file: f"{file.parent.name}-{file.stem}")
 async def test_a_sample_gives_the_same_answers_and_can_be_changed(file: Path, tmp_path: Path) -> None:
-    expected = recorded_answers(file.parent)
+    expected = orjson.loads((file.parent / "answers.json").read_bytes())
     clock = SetClock(tmp_path / "clock", NOW)
     with running_etcd(tmp_path / "etcd") as etcd:
         if file.stem == "store":
@@ -123,13 +97,6 @@ async def test_a_sample_gives_the_same_answers_and_can_be_changed(file: Path, tm
             answers = await read_answers(api, [by_quota, f"{by_quota}&namespace=speech"])
             indexed, direct = (answer["items"] for answer in answers.values())
             assert direct[0] in indexed
-
-            if file.parent.name == "format-5":
-                november = "bills?from=2026-11-01&to=2026-11-30"
-                answers = await read_answers(api, [november, f"{november}&groupBy=item"])
-                plain, by_item = (answer["items"][0] for answer in answers.values())
-                assert {row["name"] for row in by_item["rows"]} == {"Other"}
-                assert by_item["total"]["spent"]["cost"] == plain["total"]["spent"]["cost"]
 
             # The team's department is using 4 of its 8 GPUs.
             clock.set(NOW + timedelta(days=1))

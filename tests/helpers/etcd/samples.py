@@ -3,8 +3,6 @@
 store.jsonl     every key in etcd, with its value exactly as that release stored it
 export.jsonl    the output of that release's `quotaapi export`
 answers.json    what that release answered to a number of API requests at the time `NOW`
-
-Servers don't read format 5, so its folder has no `store.jsonl`.
 """
 
 from collections.abc import Iterable
@@ -28,7 +26,7 @@ def sample_folders() -> list[Path]:
 
 
 def exported_records(folder: Path) -> list[Record]:
-    """Returns the records of a sample's export, in the current format."""
+    """Returns the records of a sample's export."""
     with (folder / "export.jsonl").open("rb") as file:
         return list(read_records(file))
 
