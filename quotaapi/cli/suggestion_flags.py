@@ -1,14 +1,11 @@
 """The flags for suggesting quotas, which `kubectl quota suggest` and `quotaapi observe` share."""
 
 import argparse
-from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import canonical_metric
-from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, LABEL_PREFIX, Groupings
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, Groupings
 from quotaapi.cli.parser import StoreOnce, non_negative
 from quotaapi.console.text.names import metric_named
-
-_GROUPINGS: Final = "namespace or label:KEY"
 
 
 def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
@@ -19,7 +16,7 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
         type=_grouping,
         default=BY_NAMESPACE,
         metavar="TEAMS",
-        help=f"suggest one quota for each {_GROUPINGS}; default: %(default)s",
+        help=f"suggest one quota for each {Groupings.TEAMS.text}; default: %(default)s",
     )
     parser.add_argument(
         "--headroom",
@@ -39,9 +36,8 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _grouping(text: str) -> str:
-    is_label = text.startswith(LABEL_PREFIX) and Groupings.NAMESPACES.has(text)
-    if text != BY_NAMESPACE and not is_label:
-        raise argparse.ArgumentTypeError(f"{text!r} is not {_GROUPINGS}")
+    if not Groupings.TEAMS.has(text):
+        raise argparse.ArgumentTypeError(f"{text!r} is not {Groupings.TEAMS.text}")
     return text
 
 

@@ -1,6 +1,6 @@
 """The values of the reports' parameter `groupBy`.
 
-Validation, error messages, OpenAPI, help and shell completion are all derived from the table `_GROUPINGS`.
+Validation, error messages, OpenAPI, help, shell completion and the web UI's links are all derived from `_GROUPINGS`.
 """
 
 from collections.abc import Iterable
@@ -25,13 +25,17 @@ OBJECT_LABEL_PREFIX: Final = "object-label:"
 
 
 class Groupings(Flag):
-    """A set of groupings: those that a report offers, or those that add up whole `NAMESPACES` or single `OBJECTS`."""
+    """A set of groupings: those that a report offers, or those that add up whole `NAMESPACES` or single `OBJECTS`.
+
+    `TEAMS` are those whose rows a quota can select.
+    """
 
     USAGE = auto()
     BILL = auto()
     REFUSALS = auto()
     NAMESPACES = auto()
     OBJECTS = auto()
+    TEAMS = auto()
 
     def has(self, group_by: str) -> bool:
         """Returns whether a string, such as `quota` or `label:team`, is a valid grouping in this set."""
@@ -52,9 +56,9 @@ class Groupings(Flag):
 
 
 _GROUPINGS: Final = {
-    BY_NAMESPACE: Groupings.NAMESPACES | Groupings.USAGE | Groupings.BILL | Groupings.REFUSALS,
+    BY_NAMESPACE: Groupings.NAMESPACES | Groupings.TEAMS | Groupings.USAGE | Groupings.BILL | Groupings.REFUSALS,
     BY_QUOTA: Groupings.NAMESPACES | Groupings.USAGE | Groupings.BILL | Groupings.REFUSALS,
-    LABEL_PREFIX: Groupings.NAMESPACES | Groupings.USAGE | Groupings.BILL,
+    LABEL_PREFIX: Groupings.NAMESPACES | Groupings.TEAMS | Groupings.USAGE | Groupings.BILL,
     BY_ITEM: Groupings.BILL,
     BY_CLUSTER: Groupings.OBJECTS | Groupings.USAGE | Groupings.BILL,
     BY_WORKLOAD: Groupings.OBJECTS | Groupings.USAGE | Groupings.BILL,

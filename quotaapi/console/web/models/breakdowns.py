@@ -13,12 +13,12 @@ clicked. All of this state is kept in the URL's query:
 A billing label is one of the namespace labels that the bill records, such as `team`.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
-from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, BY_WORKLOAD, LABEL_PREFIX, OBJECT_LABEL_PREFIX
+from apis.garden.v1beta1.reports.groupings import BY_WORKLOAD, LABEL_PREFIX, OBJECT_LABEL_PREFIX, Groupings
 from apis.garden.v1beta1.reports.parameters import is_label_filter
 from apis.garden.v1beta1.reports.usagereport import is_group
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
@@ -104,16 +104,15 @@ class Filters:
         link = self.link(by=grouping).removeprefix(self.path)
         return Choice(text, link, label or f"By {text.lower()}", grouping == current)
 
-    def namespace_groupings(self, report: Report, current: str) -> Iterator[Choice]:
-        """Yields links to the groupings of namespaces. A single namespace can only be grouped by quota."""
-        if not report.namespace:
-            yield self.choice("Namespace", BY_NAMESPACE, current)
-            for key in report.billing_labels:
-                # Only one label filter can be active, so a row for a second label couldn't link to its
-                # details.
-                if not self.label:
-                    yield self.choice(label_title(key), LABEL_PREFIX + key, current)
-        yield self.choice("Quota", BY_QUOTA, current)
+    def groupings(self, offered: Groupings, report: Report) -> list[str]:
+        """Returns the `offered` groupings that suit a report with these filters, except for labels of objects."""
+        # Only one label filter can be active, so a row for a second label couldn't link to its details.
+        names = offered.choices(() if self.label else report.billing_labels, ())
+        return [name for name in names if not (report.namespace and Groupings.TEAMS.has(name))]
+
+    def choices(self, groupings: Iterable[str], current: str) -> list[Choice]:
+        """Returns a `choice` for each grouping, which is titled with its name or its billing label."""
+        return [self.choice(label_title(name.removeprefix(LABEL_PREFIX)), name, current) for name in groupings]
 
     def trail(self) -> list[Choice]:
         """Returns the breadcrumbs: "All", followed by one link for each active filter, from widest to

@@ -19,7 +19,6 @@ from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.reports.bill import BILL, DAY
 from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.garden.v1beta1.reports.groupings import (
-    BY_CLUSTER,
     BY_ITEM,
     BY_NAMESPACE,
     BY_QUOTA,
@@ -158,17 +157,14 @@ async def _read(visit: Visit) -> tuple[Breakdown[Bill], BillQuery, Bill | None]:
 
 def _groupings(found: Breakdown[Bill], by: str) -> list[Choice]:
     bill = found.report
-    filters = found.filters
-    choices = [filters.choice("Day", DAY, by)] if bill.namespace else []
-    choices += filters.namespace_groupings(bill, by)
+    names = found.filters.groupings(Groupings.BILL, bill)
     if bill.groups_namespaces and COST not in bill.units:
-        return choices  # the other groupings only explain the cost
-    return [
-        filters.choice("Item", BY_ITEM, by),
-        *choices,
-        filters.choice("Cluster", BY_CLUSTER, by),
-        filters.choice("Workload", BY_WORKLOAD, by),
-    ]
+        # The other groupings only explain the cost.
+        names = [name for name in names if Groupings.NAMESPACES.has(name)]
+    if bill.namespace:
+        names.insert(0, DAY)
+    invoice_first = sorted(names, key=lambda name: name != BY_ITEM)
+    return found.filters.choices(invoice_first, by)
 
 
 def _item_table(visit: Visit, bill: Bill) -> Table[BillRow]:

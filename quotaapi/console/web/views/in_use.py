@@ -3,9 +3,8 @@
 Its filters are described in `models/breakdowns.py`. The query parameter `by` chooses one of three
 kinds of tables:
 
-* `namespace`, `label:KEY` and `quota` show groups of namespaces.
-  KEY is one of the namespace labels that the bill records, such as `team`.
-* `workload`, `creator`, `cluster` and `object-label:KEY` show groups of objects.
+* `Groupings.NAMESPACES`, such as `label:team`, show groups of namespaces.
+* `Groupings.OBJECTS`, such as `workload`, show groups of objects.
 * `object` lists the objects themselves. The parameters `type` and `expires=week` filter that list.
 """
 
@@ -124,13 +123,14 @@ def _first_grouping(found: Breakdown[UsageReport]) -> str:
 async def _groupings(visit: Visit, found: Breakdown[UsageReport], by: str) -> list[Choice]:
     """Returns links to the groupings that can be combined with the active filters."""
     filters = found.filters
-    choices = [] if filters.within else list(filters.namespace_groupings(found.report, by))
-    choices.append(filters.choice("Workload", BY_WORKLOAD, by))
-    if not filters.within and await _has_creators(visit, found):
-        choices.append(filters.choice("Creator", BY_CREATOR, by))
-    if not filters.within and (by == BY_CLUSTER or await _has_members(visit, found)):
-        choices.append(filters.choice("Cluster", BY_CLUSTER, by))
-    return [*choices, filters.choice("Object", BY_OBJECT, by)]
+    if filters.within:
+        return filters.choices((BY_WORKLOAD, BY_OBJECT), by)
+    names = filters.groupings(Groupings.USAGE, found.report)
+    if not await _has_creators(visit, found):
+        names.remove(BY_CREATOR)
+    if by != BY_CLUSTER and not await _has_members(visit, found):
+        names.remove(BY_CLUSTER)
+    return filters.choices(names, by)
 
 
 async def _has_members(visit: Visit, found: Breakdown[UsageReport]) -> bool:
@@ -209,7 +209,7 @@ def _group_names(found: Breakdown[UsageReport], by: str) -> list[TableColumn[Usa
         return replace(cell, link=value(row).link)
 
     if by != BY_WORKLOAD:
-        return [TableColumn("name", noun.capitalize() if by in (BY_CREATOR, BY_CLUSTER) else noun, value)]
+        return [TableColumn("name", noun if by.startswith(OBJECT_LABEL_PREFIX) else noun.capitalize(), value)]
     return [
         TableColumn("name", "Workload", workload),
         TableColumn("path", "Full name", lambda row: Cell(row.name), shown=False),
