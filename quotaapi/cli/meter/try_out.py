@@ -18,7 +18,8 @@ from apis.garden.v1beta1.metering.meter import METER, PODS, group_and_resource
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.meter.pricing.pricer import Price, Pricer
+from quotaapi.meter.pricing.price import Price
+from quotaapi.meter.pricing.pricer import Pricer
 
 
 class InvalidFile(Exception):

@@ -25,7 +25,8 @@ from quotaapi.meter.claims.rule import Version
 from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.cluster.nodes import Nodes
-from quotaapi.meter.pricing.pricer import Price, Pricer
+from quotaapi.meter.pricing.price import Price
+from quotaapi.meter.pricing.pricer import Pricer
 from quotaapi.meter.workloads.attribution import Attribution, attribution_of, owning_pod_key
 from quotaapi.meter.workloads.running_services import Use, interned, owning_pod, service_of
 from quotaapi.meter.workloads.slow_start import Workload, workload_of

@@ -1,6 +1,7 @@
 """Calculates what an object costs. Nothing here does I/O or reads a clock.
 
-    pricer              defines the interface, `Pricer` and `Price`
+    pricer              prices any object under one Meter; start here
+    price               the result
     built_in            prices pods, services and nodes
     devices             prices ResourceClaims
     extended_resources  finds the devices in a ResourceClaim that a pod is already charged for

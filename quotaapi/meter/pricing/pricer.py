@@ -6,7 +6,7 @@ A price combines the object's count, the built-in amounts for its resource, and 
 
 from collections.abc import Container, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import lru_cache
 from typing import Final, cast
 
@@ -14,12 +14,12 @@ from admission.meter_pricing.expression import Unpriceable
 from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import LARGEST
-from admission.meter_pricing.price_list import CostPart, MeterPrices, NodeLabels, Rates
+from admission.meter_pricing.price_list import MeterPrices, NodeLabels
 from admission.meter_pricing.program import COST_LIMIT, Program
 from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_node, with_gpu_prices
 from admission.meter_pricing.volume_claims import bound_volume_usage, volume_claim_usage
-from admission.quota.model.usage import Usage, difference
+from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.metric_names import (
     COST,
     DEVICES_OF_CLASS,
@@ -32,87 +32,20 @@ from apis.garden.v1beta1.metering import meter as meters
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.types.quantity import NANOS
-from apis.meta.types.units import ZERO, Nanos
+from apis.meta.types.units import ZERO
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.meter.pricing import built_in
-from quotaapi.meter.pricing.built_in import NOTHING_UNPAID, Amounts, Unpaid
+from quotaapi.meter.pricing.built_in import Amounts
 from quotaapi.meter.pricing.devices import Devices
 from quotaapi.meter.pricing.extended_resources import Cover, ExtendedResources
+from quotaapi.meter.pricing.price import NO_KEYS, NO_NAMES, Price, at_rates
 
 MAX_NAMES: Final = 2 * MAX_CLAIMED_METRICS
 """The maximum number of metrics in a price, including metrics that no quota limits.
 
 The limit exists because the meter keeps all prices in memory.
 """
-
-_NO_NAMES: Final[frozenset[str]] = frozenset()
-_NO_KEYS: Final[frozenset[ObjectKey]] = frozenset()
-
-
-@dataclass(frozen=True, slots=True)
-class Price:
-    """The amounts that an object is charged and billed for.
-
-    `usage` counts against limits, and assumes the worst case. It maps metric names (never aliases) to amounts
-    in nanos (billionths of a unit), and contains no zeros. `running` counts against budgets, and is empty
-    unless the object is running. An absurdly large amount is capped at `LARGEST` in `usage`, and left
-    out of `running`.
-
-    `dynamic` contains the metrics whose names the object's author can choose, such as extended resources.
-    `read` contains the keys of the other objects that the price depends on, including missing ones.
-    `changes_at` is the Unix time at which the price expires, if there is one.
-
-    `node` names the node of a running pod or of allocated devices. It is only set if prices depend on node labels.
-    `own_cost` is the portion of the metric `cost` that comes from the Meter's expressions, and `parts` make up the
-    rest of the running cost.
-
-    For a ResourceClaim, `cover` describes the devices that were left out because a pod is charged for them. If that
-    isn't proven yet, nothing is left out, and `if_covered` is the price that applies once the cover is accepted.
-    `served` pairs the metric of each of its DeviceClasses with that of the class's extended resource.
-    """
-
-    usage: Usage
-    dynamic: frozenset[str] = _NO_NAMES
-    read: frozenset[ObjectKey] = _NO_KEYS
-    changes_at: float | None = None
-    running: Usage = field(default_factory=dict)
-    node: str = ""
-    own_cost: Nanos = ZERO
-    parts: tuple[CostPart, ...] = ()
-    cover: Cover | None = None
-    if_covered: "Price | None" = None
-    is_paused: bool = False
-    unpaid: Unpaid = NOTHING_UNPAID
-    served: tuple[tuple[str, str], ...] = ()
-
-    def charged(self, limited: Container[str]) -> Usage:
-        """Returns the amounts that count against limits. Raises Unpriceable if there are too many for one
-        claim.
-
-        If the object's author chose a metric's name, that metric is only included if a quota limits it.
-        `limited` contains the canonical names of the metrics that quotas limit.
-        """
-        usage = self.counted(limited)
-        if len(usage) > MAX_CLAIMED_METRICS:
-            problem = f"it uses {len(usage)} metrics, but the maximum is {MAX_CLAIMED_METRICS}"
-            raise Unpriceable(problem, read=self.read)
-        return usage
-
-    def counted(self, limited: Container[str]) -> Usage:
-        """Returns the amounts that count against limits. Unlike `charged`, it doesn't check the number of metrics."""
-        return {
-            metric: nanos for metric, nanos in self.usage.items() if metric not in self.dynamic or metric in limited
-        }
-
-    def spends(self, limited: Container[str]) -> Usage:
-        """Returns the amounts that count against budgets.
-
-        If the object's author chose a metric's name, that metric is only included if it is in `limited`.
-        """
-        return {
-            metric: nanos for metric, nanos in self.running.items() if metric not in self.dynamic or metric in limited
-        }
 
 
 class Pricer:
@@ -186,7 +119,7 @@ class Pricer:
             _check_names({**amounts.charged, self._count: NANOS})
             cover = self._extended_resources.cover(obj, served, noting) if self._extended_resources else None
             price = self._price_of(obj, amounts, frozenset(read))
-            price.charged(_NO_NAMES)
+            price.charged(NO_NAMES)
         except Unpriceable as error:
             error.read = frozenset(read)
             raise
@@ -267,13 +200,13 @@ class Pricer:
 
     def on_node(self, price: Price, labels: NodeLabels) -> Price:
         """Returns the price that a pod has if its node has these labels."""
-        return _at_rates(price, self.prices, self.prices.on_node(labels))
+        return at_rates(price, self.prices, self.prices.on_node(labels))
 
     def _price_of(
         self,
         obj: Object,
         amounts: Amounts,
-        read: frozenset[ObjectKey] = _NO_KEYS,
+        read: frozenset[ObjectKey] = NO_KEYS,
         cover: Cover | None = None,
     ) -> Price:
         count = {self._count: NANOS}
@@ -283,12 +216,12 @@ class Pricer:
         running = {} if amounts.running is None else _chargeable(amounts.running) | count
         # Only charged metrics are spent, so that the limit on the number of metrics applies to both.
         running = {metric: nanos for metric, nanos in running.items() if nanos < LARGEST and metric in usage}
-        dynamic = frozenset(filter(self._is_dynamic, usage)) or _NO_NAMES
+        dynamic = frozenset(filter(self._is_dynamic, usage)) or NO_NAMES
         shared = usage if running == usage else running
         price = Price(
             usage,
             dynamic,
-            read or _NO_KEYS,
+            read or NO_KEYS,
             amounts.changes_at,
             shared,
             cover=cover,
@@ -302,7 +235,7 @@ class Pricer:
         if running and self.prices.keys:
             node = text_at(obj, "spec", "nodeName") or allocated_node(obj)
         price = replace(price, node=node, own_cost=usage.get(COST, ZERO))
-        return _at_rates(price, self.prices, self.prices.highest(dict_at(obj, "spec", "nodeSelector")))
+        return at_rates(price, self.prices, self.prices.highest(dict_at(obj, "spec", "nodeSelector")))
 
     def _served(self, obj: Object, lookup: Lookup) -> tuple[Mapping[str, str], list[ObjectKey]]:
         return self._extended_resources.served(obj, lookup) if self._extended_resources else ({}, [])
@@ -329,41 +262,6 @@ class Pricer:
 
     def _is_dynamic(self, metric: str) -> bool:
         return metric not in self._written and not is_fixed_name(metric)
-
-
-def _at_rates(price: Price, prices: MeterPrices, rates: Rates) -> Price:
-    """Returns the price with `cost` recalculated at the given rates, both in `usage` and in `running`."""
-    spent, parts = _running_cost(price, prices, rates)
-    running = _with_cost(price.running, spent)
-    # An object can get more than it asked for, such as a larger volume. A limit on `cost` has to see that.
-    charged = max(spent, price.own_cost + prices.cost(_less(price.usage, price.unpaid.charged), rates))
-    usage = _with_cost(price.usage, min(charged, LARGEST))
-    return replace(price, usage=usage, running=usage if running == usage else running, parts=parts)
-
-
-def _less(usage: Usage, unpaid: Usage) -> Usage:
-    return difference(usage, unpaid) if unpaid else usage
-
-
-def _with_cost(usage: Usage, cost: Nanos) -> Usage:
-    others = {metric: nanos for metric, nanos in usage.items() if metric != COST}
-    return others | {COST: cost} if cost else others
-
-
-def _running_cost(price: Price, prices: MeterPrices, rates: Rates) -> tuple[Nanos, tuple[CostPart, ...]]:
-    """Returns the hourly cost that an object spends, and its parts that have a listed price.
-
-    The largest parts are left out if that is needed to keep the cost below `LARGEST`. If the whole cost were
-    dropped, one absurd resource request would make all the others free.
-    """
-    if not price.running:
-        return ZERO, ()
-    own_cost = price.own_cost if price.own_cost < LARGEST else ZERO
-    parts = prices.parts(_less(price.running, price.unpaid.running), rates)
-    while (cost := own_cost + sum((part.cost for part in parts), ZERO)) >= LARGEST:
-        parts.remove(max(parts, key=lambda part: part.cost))
-    # An absurd price could be too long for the claim, which must not be refused. The bill shows it as `Other`.
-    return cost, tuple(part for part in parts if max(part.price.per, part.price.per_hour) < LARGEST)
 
 
 def _plus(amounts: Amounts, more: Usage) -> Amounts:

@@ -2,5 +2,6 @@
 
 which requests arrive   update_conditions, scale
 what is admitted        new_work, failure_policy
+what is reserved        request_price, reservation
 what users are told     refusals
 """

@@ -8,37 +8,34 @@ those requests (see `slow_start`).
 
 import asyncio
 import contextlib
-import random
-import secrets
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 from weakref import WeakValueDictionary
 
-from admission.meter_pricing.quote import ONLY_WARNS, quote, wants_quote
+from admission.meter_pricing.quote import wants_quote
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.metering.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
 from apis.meta import metrics
-from apis.meta.backoff import Backoff
 from apis.meta.errors import StatusError
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.kube.errors import KubeError, KubeUnavailable, TooManyRequests
+from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.claims import rule
-from quotaapi.meter.claims.client import ClaimRefused, Outdated
+from quotaapi.meter.claims.client import ClaimRefused
 from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.cluster.hub import explain_outage
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
-from quotaapi.meter.inventory.evaluator import version_of
-from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.webhook import refusals
 from quotaapi.meter.webhook.failure_policy import OutageDetector, open_namespaces
 from quotaapi.meter.webhook.new_work import with_service
+from quotaapi.meter.webhook.request_price import price_request, quote_warnings
+from quotaapi.meter.webhook.reservation import record_request
 from quotaapi.meter.webhook.scale import replicas_of, scaled
-from quotaapi.meter.workloads.attribution import Attribution, attribution_of, owning_pod_key
+from quotaapi.meter.workloads.attribution import attribution_of, owning_pod_key
 from quotaapi.meter.workloads.slow_start import Shape, Workload, shape_of, workload_of
 
 DEADLINE_SECONDS: Final = 8.0
@@ -52,9 +49,6 @@ A review that waits for both is still limited by `DEADLINE_SECONDS`.
 
 _POLL_SECONDS: Final = 0.02
 _BUSY_SECONDS: Final = 0.2
-_FIRST_RESEND_SECONDS: Final = 0.05
-_RESENDS: Final = 6
-"""The number of retries if the server is unavailable. The pause doubles each time, for a total of three seconds."""
 
 _REVIEWS: Final = metrics.counter(
     "quotaapi_meter_reviews_total",
@@ -97,7 +91,7 @@ class Webhook:
         if result == "refused" and (event := refusals.gate_event(name, request, response)):
             self._context.events.offer(event)
         if result != "error" and wants_quote(request):
-            response.setdefault("warnings", []).extend(await _quote(inventory, request["object"]))
+            response.setdefault("warnings", []).extend(await quote_warnings(inventory, request["object"]))
         return response
 
     def _why_open(self, inventory: Inventory, namespace: str) -> str:
@@ -170,7 +164,7 @@ class Webhook:
             new, old = both
 
         user = text_at(request, "userInfo", "username")
-        admitted = await self._admitted_request(inventory, new, old, user, shrinks=shrinks)
+        admitted = await price_request(inventory, new, old, user, shrinks=shrinks)
         if admitted is None:
             return ()
         await self._apply_failure_policy(inventory, key, admitted.amounts)
@@ -257,42 +251,6 @@ class Webhook:
             raise
         slow_start.admitted(workload, key.name, time.monotonic())
 
-    async def _admitted_request(
-        self, inventory: Inventory, new: Object, old: Object | None, user: str, *, shrinks: bool
-    ) -> rule.AdmittedRequest | None:
-        """Prices a request, and returns the record to add to the object's claim.
-
-        Returns None if no quota needs to be reserved, for example because an update doesn't increase the
-        price.
-        """
-        evaluator = inventory.evaluator
-        limited = self._context.limited
-        now_seconds = self._context.settings.unix_time()
-        priced = await evaluator.confirmed(new, now_seconds, trust_cache=True)
-        for_pod = priced.covering_pod if user == SCHEDULER and old is None else ""
-        if for_pod:
-            priced = priced.covered()
-        before: Usage | str | None = None
-        if old is not None:
-            claim = inventory.claims.values.get(key_of(old))
-            priced = inventory.node_prices.priced(priced, claim)
-            was = inventory.node_prices.priced(await evaluator.current(old, now_seconds), claim)
-            # When a paused object resumes, all of its spending is new.
-            resumes = was.price.is_paused and not priced.price.is_paused
-            before = {} if resumes else was.amounts(limited)
-        amounts = priced.amounts(limited)
-        if isinstance(amounts, str):
-            if old and isinstance(before, str) and (shrinks or _is_harmless(new, old)):
-                return None
-            raise refusals.forbidden(inventory, key_of(new), f"it cannot be priced: {amounts}")
-        increase = set(rule.excess(amounts, before if isinstance(before, dict) else {}))
-        if isinstance(before, dict) and not increase:
-            return None
-        if PODS in increase:
-            increase |= inventory.shared_device_metrics(key_of(new).namespace, new)
-        base = version_of(old) if old else rule.Version(version_of(new).uid, "")
-        return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase), for_pod)
-
     async def _reserve(
         self,
         inventory: Inventory,
@@ -307,95 +265,14 @@ class Webhook:
         # Without the lock, n concurrent requests for the same object would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:
-                return await _record(inventory, key, admitted, attribution, dry_run=dry_run)
+                return await record_request(inventory, key, admitted, attribution, dry_run=dry_run)
             except ClaimRefused as error:
                 refusal = refusals.explained(inventory, new, admitted, error, self._inventories.values())
             if inventory.action == WARN and not dry_run:
                 # If this is refused as well, the controller tries again and reports it.
                 with contextlib.suppress(ClaimRefused):
-                    await _record(inventory, key, admitted, attribution, within_limits=False)
+                    await record_request(inventory, key, admitted, attribution, within_limits=False)
             raise refusal
-
-
-async def _record(
-    inventory: Inventory,
-    key: Key,
-    admitted: rule.AdmittedRequest,
-    attribution: Attribution,
-    *,
-    dry_run: bool = False,
-    within_limits: bool = True,
-) -> Sequence[str]:
-    """Records an admitted request in the object's claim.
-
-    Conflicts are retried until the caller's deadline. If the server is unavailable, it only retries for about
-    three seconds. That is enough for a server that is shutting down to be replaced. In a real outage, longer
-    retries would only delay every request in the cluster.
-
-    Resending is safe, because every write is a compare-and-swap.
-    """
-    namespace = await _charged_to(inventory, key.namespace)
-    claim = inventory.claims.stored_in(namespace, key)
-    is_outdated = False
-    pauses = Backoff(_FIRST_RESEND_SECONDS, DEADLINE_SECONDS)
-    conflict_pauses = Backoff(_POLL_SECONDS, 1, jitter=random.random)
-    while True:
-        try:
-            if is_outdated:
-                claim = await inventory.review_store.get(key, namespace)
-            before = claim.state if claim else rule.NOTHING
-            after = rule.admit(before, admitted, within_limits=within_limits)
-            return await inventory.review_store.save(
-                key, claim, after, attribution, namespace=namespace, dry_run=dry_run
-            )
-        except Outdated:
-            if is_outdated:  # Back off, because even a freshly read claim caused a conflict.
-                await asyncio.sleep(conflict_pauses.next())
-            is_outdated = True
-        except TooManyRequests:
-            await asyncio.sleep(_BUSY_SECONDS)
-        except KubeUnavailable as error:
-            if pauses.failures == _RESENDS:
-                raise
-            is_outdated |= error.response_lost
-            await asyncio.sleep(pauses.next())
-
-
-async def _charged_to(inventory: Inventory, namespace: str) -> str:
-    """Returns the hub's namespace in which to reserve quota for a request. Raises KubeError."""
-    namespaces = inventory.context.namespaces
-    if inventory.scope.selects(namespace, namespaces.labels(namespace), has_claim=False):
-        return namespaces.charged_to(namespace)
-    # kube-apiserver has called the webhook, so it knows labels that the cache doesn't have yet.
-    return await namespaces.read_charged_to(namespace)
-
-
-async def _quote(inventory: Inventory, obj: Object) -> list[str]:
-    """Returns the warnings that tell the client the object's charge, and whether the Meter only warns.
-
-    The list is empty if the object can't be priced.
-    """
-    context = inventory.context
-    claim = inventory.claims.values.get(key_of(obj))
-    try:
-        found = await inventory.evaluator.current(obj, context.settings.unix_time())
-    except KubeError:
-        return []
-    amounts = inventory.node_prices.priced(found, claim).amounts(context.limited)
-    if isinstance(amounts, str):
-        return []
-    return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
-
-
-def _is_harmless(new: Object, old: Object) -> bool:
-    """Reports whether an update can be admitted even though the object can't be priced.
-
-    That is the case if the update only changes the metadata or the status, or if the object is being deleted.
-    Admitting any other update would let the object grow for free. For example, an object can't be priced
-    while it refers to a missing template.
-    """
-    changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
-    return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
 
 
 def _after_refusal(inventory: Inventory, error: StatusError, why_open: str) -> tuple[Object, str]:

@@ -2,7 +2,8 @@
 
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from quotaapi.meter.pricing.pricer import Price, Pricer
+from quotaapi.meter.pricing.price import Price
+from quotaapi.meter.pricing.pricer import Pricer
 from tests.helpers.objects.builders import a_meter
 from tests.helpers.objects.prices import lookup_in, nanos
 

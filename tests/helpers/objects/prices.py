@@ -9,7 +9,8 @@ from admission.meter_pricing.references import Lookup
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
-from quotaapi.meter.pricing.pricer import Price, Pricer
+from quotaapi.meter.pricing.price import Price
+from quotaapi.meter.pricing.pricer import Pricer
 from tests.helpers.objects.builders import a_meter, a_pod
 from tests.helpers.server.process import ROOT
 

@@ -6,7 +6,8 @@ from admission.plugins.metering.meter_expressions import free_gpus
 from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.values import Object
-from quotaapi.meter.pricing.pricer import Price, Pricer
+from quotaapi.meter.pricing.price import Price
+from quotaapi.meter.pricing.pricer import Pricer
 from tests.helpers.objects.builders import a_meter, a_pod, a_shoot
 from tests.helpers.objects.prices import lookup_in, nanos
 

@@ -5,7 +5,8 @@ import pytest
 from admission.plugins.metering.meter_expressions import unused_prices
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
-from quotaapi.meter.pricing.pricer import Price, Pricer
+from quotaapi.meter.pricing.price import Price
+from quotaapi.meter.pricing.pricer import Pricer
 from tests.helpers.objects.builders import a_meter, a_pod, a_shoot
 from tests.helpers.objects.prices import STARTED, lookup_in, nanos, pod_price
 

@@ -1,0 +1,81 @@
+"""Calculates what a create or update needs to reserve."""
+
+import secrets
+
+from admission.meter_pricing.quote import ONLY_WARNS, quote
+from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.metering.meter import PODS, WARN
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from quotaapi.kube.errors import KubeError
+from quotaapi.kube.keys import key_of
+from quotaapi.meter.claims import rule
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.evaluator import version_of
+from quotaapi.meter.pricing.extended_resources import SCHEDULER
+from quotaapi.meter.webhook import refusals
+
+
+async def price_request(
+    inventory: Inventory, new: Object, old: Object | None, user: str, *, shrinks: bool
+) -> rule.AdmittedRequest | None:
+    """Prices a request, and returns the record to add to the object's claim.
+
+    Returns None if no quota needs to be reserved, for example because an update doesn't increase the
+    price.
+    """
+    evaluator = inventory.evaluator
+    limited = inventory.context.limited
+    now_seconds = inventory.context.settings.unix_time()
+    priced = await evaluator.confirmed(new, now_seconds, trust_cache=True)
+    for_pod = priced.covering_pod if user == SCHEDULER and old is None else ""
+    if for_pod:
+        priced = priced.covered()
+    before: Usage | str | None = None
+    if old is not None:
+        claim = inventory.claims.values.get(key_of(old))
+        priced = inventory.node_prices.priced(priced, claim)
+        was = inventory.node_prices.priced(await evaluator.current(old, now_seconds), claim)
+        # When a paused object resumes, all of its spending is new.
+        resumes = was.price.is_paused and not priced.price.is_paused
+        before = {} if resumes else was.amounts(limited)
+    amounts = priced.amounts(limited)
+    if isinstance(amounts, str):
+        if old and isinstance(before, str) and (shrinks or _is_harmless(new, old)):
+            return None
+        raise refusals.forbidden(inventory, key_of(new), f"it cannot be priced: {amounts}")
+    increase = set(rule.excess(amounts, before if isinstance(before, dict) else {}))
+    if isinstance(before, dict) and not increase:
+        return None
+    if PODS in increase:
+        increase |= inventory.shared_device_metrics(key_of(new).namespace, new)
+    base = version_of(old) if old else rule.Version(version_of(new).uid, "")
+    return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase), for_pod)
+
+
+async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
+    """Returns the warnings that tell the client the object's charge, and whether the Meter only warns.
+
+    The list is empty if the object can't be priced.
+    """
+    context = inventory.context
+    claim = inventory.claims.values.get(key_of(obj))
+    try:
+        found = await inventory.evaluator.current(obj, context.settings.unix_time())
+    except KubeError:
+        return []
+    amounts = inventory.node_prices.priced(found, claim).amounts(context.limited)
+    if isinstance(amounts, str):
+        return []
+    return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
+
+
+def _is_harmless(new: Object, old: Object) -> bool:
+    """Reports whether an update can be admitted even though the object can't be priced.
+
+    That is the case if the update only changes the metadata or the status, or if the object is being deleted.
+    Admitting any other update would let the object grow for free. For example, an object can't be priced
+    while it refers to a missing template.
+    """
+    changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
+    return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
