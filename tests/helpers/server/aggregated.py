@@ -187,3 +187,7 @@ def forwarding(authorities: Authorities, backends: Sequence[BehindCluster], pair
         process.wait()
         if process.stdout is not None:
             process.stdout.close()
+
+
+EXEMPT = "operator"
+"""The user whom the fixture `connect` exempts from the tenant limits."""

@@ -4,15 +4,18 @@ The server caches authorization decisions for minutes. With its own namespace, n
 another.
 """
 
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AsyncExitStack
 from pathlib import Path
+from typing import Any
 from uuid import uuid4
 
+import aiohttp
 import pytest
 
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.fakes.host_cluster import Cluster
-from tests.helpers.server.aggregated import Authorities, BehindCluster, kubeconfig
+from tests.helpers.server.aggregated import EXEMPT, Authorities, BehindCluster, kubeconfig
 
 
 @pytest.fixture(scope="module")
@@ -42,7 +45,14 @@ def cluster_kubeconfig(
 
 
 @pytest.fixture(scope="module")
+def server_options() -> dict[str, object]:
+    """Further arguments for `BehindCluster`. A module overrides this fixture to change its server."""
+    return {}
+
+
+@pytest.fixture(scope="module")
 def server(
+    server_options: dict[str, Any],
     tmp_path_factory: pytest.TempPathFactory,
     authorities: Authorities,
     cluster_kubeconfig: Path,
@@ -53,6 +63,7 @@ def server(
         authorities=authorities,
         kubeconfig=cluster_kubeconfig,
         etcd_servers=etcd_url,
+        **server_options,
     ) as process:
         yield process
 
@@ -74,3 +85,29 @@ def namespace(cluster: Cluster) -> str:
 @pytest.fixture
 def quotas(namespace: str) -> str:
     return f"namespaces/{namespace}/quotas"
+
+
+@pytest.fixture
+async def connect(server, cluster) -> AsyncIterator[Callable[[str], aiohttp.ClientSession]]:
+    """Opens a session for a user. Tests name their tenant after their namespace, so that it has a full burst."""
+    cluster.exempt = {EXEMPT}
+    async with AsyncExitStack() as sessions:
+
+        async def closed_afterwards(
+            request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
+        ) -> aiohttp.ClientResponse:
+            return await sessions.enter_async_context(await send(request))
+
+        def connect(user: str) -> aiohttp.ClientSession:
+            cluster.tokens[user] = {"username": user}
+            connector = aiohttp.TCPConnector(ssl=server.tls(), limit=0)
+            session = aiohttp.ClientSession(
+                server.url,
+                connector=connector,
+                headers={"Authorization": f"Bearer {user}"},
+                middlewares=[closed_afterwards],
+            )
+            sessions.push_async_callback(session.close)
+            return session
+
+        yield connect

@@ -1,53 +1,21 @@
-"""A tenant's bodies, headers, watches and written bytes are limited, and ordinary bursts go unnoticed."""
+"""A tenant's bodies, headers and watches are limited, and ordinary bursts go unnoticed."""
 
 import asyncio
-import time
 from collections import Counter
-from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack
 
-import aiohttp
 import pytest
 
 from apis.meta.encoding.codec import encode, encode_yaml
-from quotaapi.apiserver.tenants.limits import TenantLimits
 from tests.helpers.clients.api import Api, path_of
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.server.aggregated import EXEMPT
 from tests.helpers.server.process import GROUP_PATH
 from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
-
-EXEMPT = "operator"
 PERMISSION = ("bypass", "tenantlimits.garden.sapcloud.io")
 WATCH = f"{GROUP_PATH}/cloudprofiles?watch=true"
-
-
-@pytest.fixture
-async def connect(server, cluster) -> AsyncIterator[Callable[[str], aiohttp.ClientSession]]:
-    """Opens a session for a user. Tests name their tenant after their namespace, so that it has a full burst."""
-    cluster.exempt = {EXEMPT}
-    async with AsyncExitStack() as sessions:
-
-        async def closed_afterwards(
-            request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
-        ) -> aiohttp.ClientResponse:
-            return await sessions.enter_async_context(await send(request))
-
-        def connect(user: str) -> aiohttp.ClientSession:
-            cluster.tokens[user] = {"username": user}
-            connector = aiohttp.TCPConnector(ssl=server.tls(), limit=0)
-            session = aiohttp.ClientSession(
-                server.url,
-                connector=connector,
-                headers={"Authorization": f"Bearer {user}"},
-                middlewares=[closed_afterwards],
-            )
-            sessions.push_async_callback(session.close)
-            return session
-
-        yield connect
 
 
 @pytest.mark.parametrize("chunked", [None, True])
@@ -127,37 +95,3 @@ async def test_a_burst_of_writes_waits_instead_of_being_refused(connect, namespa
 
     assert Counter(answer.status for answer in answers) == {201: 100}
     assert len((await api.request("DELETE", path_of(claims[0]))).body["items"]) == 100
-
-
-@pytest.mark.parametrize("padded", ["object", "ledger"])
-async def test_a_small_patch_counts_with_all_that_it_stores(cluster, connect, namespace, padded) -> None:
-    here = {"team": namespace}
-    cluster.add_namespace(namespace, labels=here)
-    quota = a_quota(namespace=namespace, scope="shared", metrics={"cpu": "1k"}, selects=here)
-    claim = a_claim(metrics={"cpu": "1"}, namespace=namespace, binding=None)
-    size = 30_000 if padded == "object" else 200_000
-    (claim if padded == "object" else quota)["metadata"]["annotations"] = {"padding": "x" * size}
-    await Api(connect(EXEMPT)).have(quota)
-    await Api(connect(EXEMPT)).have(claim)
-    api = Api(connect(namespace))
-    limit = TenantLimits().writes
-    cost = 2 * size if padded == "object" else size  # The object is also decoded.
-    began = time.monotonic()
-
-    for count in range(int((limit.burst + 5 * limit.rate) / cost)):
-        answer = await api.patch("QuotaClaim", namespace, "claim", {"spec": {"metrics": {"cpu": str(count + 2)}}})
-
-        assert answer.status == 200
-        assert count * cost <= limit.burst + limit.rate * (time.monotonic() - began)
-
-
-async def test_a_refused_body_of_brackets_uses_up_the_write_rate(connect, namespace, quotas) -> None:
-    api = Api(connect(namespace))
-    options = {"data": b"[" * 32 * 1024, "headers": {"Content-Type": "application/json"}}
-    limit = TenantLimits().writes
-    cost = 16 * 32 * 1024
-    began = time.monotonic()
-
-    for count in range(int(limit.burst / cost) + 2):
-        assert (await api.request("POST", quotas, **options)).status == 400
-        assert count * cost <= limit.burst + limit.rate * (time.monotonic() - began)

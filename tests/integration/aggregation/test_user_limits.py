@@ -1,10 +1,8 @@
 """A tenant cannot fill the store, block the requests of others, or hide a deletion from the provisioner."""
 
 import asyncio
-from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -19,7 +17,7 @@ from tests.helpers.clients.api import path_of
 from tests.helpers.facts import mentions
 from tests.helpers.fakes.host_cluster import Cluster
 from tests.helpers.objects.builders import API_VERSION, a_binding, a_profile, a_quota, a_request, a_shoot, an_object
-from tests.helpers.server.aggregated import Authorities, BehindCluster
+from tests.helpers.server.aggregated import BehindCluster
 
 pytestmark = pytest.mark.integration
 
@@ -28,20 +26,8 @@ MAX_USER_BYTES = {"Shoot": 128 * 1024, "QuotaRequest": 32 * 1024, "PrivateSecret
 
 
 @pytest.fixture(scope="module")
-def server(
-    tmp_path_factory: pytest.TempPathFactory,
-    authorities: Authorities,
-    cluster_kubeconfig: Path,
-    etcd_url: str,
-) -> Iterator[BehindCluster]:
-    with BehindCluster(
-        tmp_path_factory.mktemp("server") / "data",
-        authorities=authorities,
-        kubeconfig=cluster_kubeconfig,
-        etcd_servers=etcd_url,
-        arguments=(f"--max-objects-per-namespace={MAX_OBJECTS}",),
-    ) as process:
-        yield process
+def server_options() -> dict[str, object]:
+    return {"arguments": [f"--max-objects-per-namespace={MAX_OBJECTS}"]}
 
 
 @dataclass

@@ -9,6 +9,7 @@ import pytest
 import requests
 
 from apis.meta.storage.transaction import NoSpace
+from storage.etcd import wire
 from storage.etcd.compaction import KEPT_SECONDS, EarlyCompaction, postpone_compaction
 from storage.etcd.space_recovery import SILENCE_SECONDS, SpaceRecovery
 from storage.etcd.store import EtcdStore
@@ -168,3 +169,15 @@ async def test_a_silent_member_counts_as_busy_at_first_and_as_down_later(etcd: E
 
         clock.now += SILENCE_SECONDS
         await recover(stack.store, recovery)
+
+
+async def test_the_alarm_about_corrupt_data_is_never_cleared(store: EtcdStore) -> None:
+    member = (await store.client.read("/maintenance/status", b"{}"))["header"]["member_id"]
+    for name in ("NOSPACE", "CORRUPT"):
+        activation = {"action": "ACTIVATE", "memberID": member, "alarm": name}
+        await store.client.call("/maintenance/alarm", wire.encode(activation))
+
+    await SpaceRecovery(store).step()
+
+    active = await store.client.read("/maintenance/alarm", wire.encode({"action": "GET"}))
+    assert [alarm["alarm"] for alarm in active.get("alarms", ())] == ["CORRUPT"]

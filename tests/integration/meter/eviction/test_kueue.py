@@ -153,6 +153,22 @@ async def test_a_pod_that_may_belong_to_a_workload_protects_it(scene, queue, met
     assert [await queue.after_pass() for _ in range(2)] == [[], ["train"]]
 
 
+async def test_a_pod_that_is_admitted_but_not_stored_yet_protects_a_workload(scene, queue) -> None:
+    await grant(scene)
+    await queue.add()
+    await queue.change(status=RESERVED)
+    pod = a_pod("late", scene.team, {"cpu": "1m"})
+    pod["metadata"] |= NAMES_TRAIN | {"uid": "late"}
+    resource = {"group": "", "version": "v1", "resource": "pods"}
+    request = {"uid": "1", "operation": "CREATE", "resource": resource, "object": pod}
+    assert (await scene.meter.service.review({"request": request}))["response"]["allowed"]
+
+    scene.meter.pass_time(3600)
+    await queue.add("queued")
+
+    assert [await queue.after_pass() for _ in range(2)] == [["queued"], ["queued"]]
+
+
 @pytest.mark.parametrize(
     "patch",
     [
