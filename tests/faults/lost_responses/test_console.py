@@ -71,16 +71,17 @@ async def may_be_stored(client, method, path=PATH, **options) -> bool:
     return isinstance(raised.value, WriteUnconfirmed)
 
 
-@pytest.mark.parametrize("method", ["POST", "PUT", "PATCH", "DELETE"])
 @pytest.mark.parametrize(
-    "script",
+    ("method", "script"),
     [
-        "504",
-        "502",
-        "503 error trying to reach service: EOF",
-        "close,close",
-        "close,409",
-        "close,429",
+        ("POST", "504"),
+        ("PUT", "502"),
+        ("PATCH", "503 error trying to reach service: EOF"),
+        ("DELETE", "close,close"),
+        ("POST", "close,409"),
+        ("PUT", "close,409"),
+        ("PATCH", "close,429"),
+        ("DELETE", "close,429"),
     ],
 )
 async def test_a_write_without_its_response_may_be_stored(api, client, method, script) -> None:

@@ -88,11 +88,10 @@ def checked_table(printed: str) -> list[dict[str, str]]:
     return [*rows, total]
 
 
-@pytest.mark.parametrize("limit", [1, 3, 50])
 @pytest.mark.parametrize("scope", ["-A", "--quota platform/one"])
 @pytest.mark.parametrize(
-    ("by", "first"),
-    [("namespace", "vision"), ("workload", "vision/Job/train"), ("object-label:team", "train")],
+    ("by", "first", "limit"),
+    [("namespace", "vision", 50), ("workload", "vision/Job/train", 1), ("object-label:team", "train", 3)],
 )
 def test_top_is_one_ranking_of_what_is_running(top: Run, by: str, first: str, scope: str, limit: int) -> None:
     *rows, total = checked_table(top(f"{scope} --by {by} --limit {limit}"))

@@ -61,7 +61,8 @@ def test_explain_recursive_shows_the_whole_tree(kubectl, resource) -> None:
     shown = kubectl.output("explain", resource.plural, "--recursive")
 
     assert resource.kind in shown.split()
-    assert {*resource.schema.declaration.fields, "ownerReferences", "blockOwnerDeletion"} <= set(shown.split())
+    of_metadata = {"metadata", "managedFields", "ownerReferences", "blockOwnerDeletion"}
+    assert {*resource.schema.declaration.fields, *of_metadata} <= set(shown.split())
 
 
 @pytest.mark.usefixtures("shoot")

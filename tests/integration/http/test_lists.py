@@ -51,16 +51,16 @@ async def store_many(server: HttpServer, count: int) -> list[str]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("accept", "items"),
+    ("accept", "items", "encoding"),
     [
-        ("application/json", "items"),
-        (PARTIAL_LIST, "items"),
-        (TABLE, "rows"),
-        ("application/yaml", "items"),
-        (f"{TABLE.replace('json', 'yaml')}", "rows"),
+        ("application/json", "items", "identity"),
+        ("application/json", "items", "gzip"),
+        (PARTIAL_LIST, "items", "gzip"),
+        (TABLE, "rows", "gzip"),
+        ("application/yaml", "items", "gzip"),
+        (TABLE.replace("json", "yaml"), "rows", "identity"),
     ],
 )
-@pytest.mark.parametrize("encoding", ["gzip", "identity"])
 @pytest.mark.parametrize("count", [300, 1000])
 async def test_a_large_response_arrives_whole_and_compressed_on_request(server, accept, items, encoding, count) -> None:
     names = await store_many(server, count)

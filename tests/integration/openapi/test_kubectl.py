@@ -62,15 +62,6 @@ def test_api_resources_lists_every_kind(kubectl) -> None:
     assert set(names) == {resource.group_resource for resource in RESOURCES}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource: resource.plural)
-def test_explain_knows_every_field_of_a_kind(kubectl, resource) -> None:
-    shown = kubectl.output("explain", resource.plural, "--recursive")
-
-    words = set(shown.split())
-    assert {"metadata", "managedFields", *resource.schema.declaration.fields} <= words
-
-
 def test_explain_describes_a_field(kubectl) -> None:
     shown = kubectl.output("explain", "quotas.spec.clusterLifetimeDays")
 
