@@ -1,7 +1,6 @@
 """`quotaapi verify` on a real etcd: violations, and the range of revisions."""
 
 import asyncio
-import base64
 import itertools
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -9,12 +8,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import requests
 
 from apis.garden.storage_keys import SELECTORS, corrected_key
 from apis.meta.encoding.codec import encode
 from tests.helpers.clients.api import Api, path_of
 from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.gateway import b64, call_kv
 from tests.helpers.etcd.inspection import (
     assert_exact,
     counters,
@@ -36,19 +35,6 @@ def verify(etcd_url: str, *arguments: str) -> tuple[int, str]:
 
 def verify_data(directory: Path) -> tuple[int, str]:
     return run_verify("--data-dir", str(directory))
-
-
-def etcd(url: str, method: str, **body: Any) -> dict[str, Any]:
-    with requests.Session() as session:
-        session.trust_env = False
-        answer = session.post(f"{url}/v3/kv/{method}", json=body, timeout=10)
-        assert answer.status_code == 200, answer.text
-        found: dict[str, Any] = answer.json()
-        return found
-
-
-def b64(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
 
 
 @pytest.mark.slow
@@ -95,9 +81,9 @@ async def test_an_account_that_somebody_spoilt_is_told_with_its_revision_and_num
     with ServerProcess(tmp_path / "data", etcd_servers=own_etcd_url) as server:
         async with server.client() as session:
             await have_shoots(Api(session), 1)
-            value = etcd(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
+            value = call_kv(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
             await Api(session).have(a_shoot(name="another"))
-    etcd(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
+    call_kv(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
     corrupted = counters(own_etcd_url).revision
 
     code, text = verify(own_etcd_url)
@@ -127,7 +113,7 @@ def filled(tmp_path_factory: pytest.TempPathFactory) -> Any:
 
 def test_a_history_that_was_compacted_is_read_from_where_it_begins(filled: str) -> None:
     newest = counters(filled).revision
-    etcd(filled, "compaction", revision=str(newest - 2))
+    call_kv(filled, "compaction", revision=str(newest - 2))
 
     statistics = assert_exact(filled)
 
@@ -163,7 +149,7 @@ def test_files_that_cannot_be_used_are_no_verdict(filled: str, options: Sequence
 
 def test_what_others_keep_in_the_same_etcd_is_passed_over(filled: str) -> None:
     for number in range(3):
-        etcd(filled, "put", key=b64(f"/others/{number}"), value=b64("x"))
+        call_kv(filled, "put", key=b64(f"/others/{number}"), value=b64("x"))
 
     code, text = verify(filled)
 
@@ -223,7 +209,7 @@ async def test_a_verification_continues_where_the_last_one_ended(tmp_path: Path,
             assert second["uncheckedRevisions"] == 0
             await api.have(a_shoot(name="missed"))
 
-    etcd(own_etcd_url, "compaction", revision=str(counters(own_etcd_url).revision))
+    call_kv(own_etcd_url, "compaction", revision=str(counters(own_etcd_url).revision))
     code, text = verify(own_etcd_url, "--continue")
     assert (code, mentions(text, "unchecked", second["lastRevision"] + 1)) == (0, True), text
 

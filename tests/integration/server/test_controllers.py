@@ -1,16 +1,13 @@
 """The controllers in server processes on a real etcd."""
 
 import asyncio
-import base64
 import os
 import re
 import signal
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
 
 import pytest
-import requests
 
 from quotaapi.cli.verify.revisions import RevisionRange, verify
 from quotaapi.cli.verify.stored_objects import Change
@@ -19,6 +16,7 @@ from quotaapi.controllers.runtime.leader_election import TTL_SECONDS
 from tests.helpers.clients.api import Api
 from tests.helpers.clients.burst import burst, split
 from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.gateway import b64, call_kv
 from tests.helpers.etcd.inspection import assert_exact, counters
 from tests.helpers.objects.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot
 from tests.helpers.server.process import ServerProcess
@@ -33,19 +31,6 @@ def metric(server: ServerProcess, name: str) -> float:
     found = re.search(rf"^{name} (\S+)$", text, re.MULTILINE)
     assert found, f"no {name}"
     return float(found[1])
-
-
-def etcd(url: str, method: str, **body: Any) -> dict[str, Any]:
-    with requests.Session() as session:
-        session.trust_env = False
-        answer = session.post(f"{url}/v3/kv/{method}", json=body, timeout=10)
-        assert answer.status_code == 200, answer.text
-        found: dict[str, Any] = answer.json()
-        return found
-
-
-def b64(text: str) -> str:
-    return base64.b64encode(text.encode()).decode()
 
 
 async def have_quota(api: Api, cpu: str = "100k", **more: str) -> None:
@@ -69,10 +54,10 @@ async def test_a_spoilt_account_is_mended_while_the_server_runs(tmp_path: Path, 
             api = Api(session)
             await have_quota(api)
             await api.have(a_shoot(name="one"))
-            value = etcd(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
+            value = call_kv(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
             await api.have(a_shoot(name="two"))
             assert metric(server, "quotaapi_ledger_drift_total") == 0
-            etcd(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
+            call_kv(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
 
             await until(lambda: metric(server, "quotaapi_ledger_repaired_total") >= 1)
 
@@ -194,12 +179,12 @@ async def test_a_leader_that_was_paused_beyond_its_lease_cannot_act(tmp_path: Pa
                 api = Api(session)
                 await have_quota(api)
                 await api.have(a_shoot(name="one"))
-                value = etcd(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
+                value = call_kv(own_etcd_url, "range", key=b64(QUOTA_KEY))["kvs"][0]["value"]
                 os.kill(one.pid, signal.SIGSTOP)
                 try:
                     await until(lambda: metric(two, "quotaapi_leader") >= 1)
                     await api.have(a_shoot(name="two"))
-                    etcd(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
+                    call_kv(own_etcd_url, "put", key=b64(QUOTA_KEY), value=value)
                     await until(lambda: metric(two, "quotaapi_ledger_repaired_total") >= 1)
                 finally:
                     os.kill(one.pid, signal.SIGCONT)

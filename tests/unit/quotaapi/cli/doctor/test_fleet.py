@@ -1,0 +1,63 @@
+"""`quotaapi doctor` finds the problems of a fleet, on the hub and in a member."""
+
+import pytest
+
+from apis.garden.v1beta1.metering.meter_status import NO_HEARTBEAT
+from apis.meta.values import Object
+from quotaapi.cli.doctor.state import METER
+from quotaapi.console.client.hub import HubInfo
+from quotaapi.meter.cluster import hub
+from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
+from tests.helpers.objects.builders import a_metered_cluster, an_entry
+from tests.helpers.objects.doctor_states import CRASHED, SOUND, WORKLOADS, pod, problems
+
+MEMBER: Object = {
+    "hub": HubInfo("https://hub.example.com", "east", "quotaapi"),
+    "hub_faults": {},
+    "api_service": None,
+    "meters": [],
+    "quotas": [],
+    "workloads": {METER: WORKLOADS[METER]},
+    "pods": [pod(METER)],
+}
+WITHOUT_METER: Object = {
+    "workloads": {name: found for name, found in WORKLOADS.items() if name != METER},
+    "webhook_configuration": None,
+    "policy_bindings": {},
+    "namespaces": {"quotaapi": {}},
+}
+WEST = a_metered_cluster("west", an_entry())
+MISMATCH = {"type": "NamespacesMatch", "status": "False", "reason": "Mismatch", "message": "shop is missing"}
+NAMED: Object = {
+    "webhook_configuration": {
+        **(SOUND.webhook_configuration or {}),
+        "metadata": {"annotations": {CLUSTER_ANNOTATION: "west"}},
+    }
+}
+
+
+@pytest.mark.parametrize(
+    ("change", "reasons"),
+    [
+        (MEMBER, []),
+        (MEMBER | {"hub_faults": {hub.UNREACHABLE: ""}}, [hub.UNREACHABLE]),
+        (
+            MEMBER | {"hub_faults": {hub.CREDENTIAL_REFUSED: ""}, "pods": [pod(METER, 0, {})], "probe_error": "down"},
+            [hub.CREDENTIAL_REFUSED],
+        ),
+        (MEMBER | {"hub_faults": {hub.NOT_READY: ""}, "probe_error": "timeout"}, ["WebhookUnreachable"]),
+        (MEMBER | {"hub_faults": None, "pods": [pod(METER, 0, CRASHED)]}, ["PodCrashing"]),
+        (MEMBER | {"hub_faults": None, "workloads": {}}, ["MeterMissing"]),
+        (MEMBER | {"policy_bindings": {}, "deactivated": []}, ["NoDeletionPolicy", "KueueIgnoresBudgets"]),
+        (WITHOUT_METER | {"clusters": [WEST], "claims_by_cluster": {"west": 3}}, []),
+        (WITHOUT_METER | {"clusters": []}, ["NoClusters"]),
+        ({"clusters": [a_metered_cluster("west", an_entry(NO_HEARTBEAT))]}, ["ClusterSilent"]),
+        ({"clusters": [a_metered_cluster("west")]}, ["NoMeterReports"]),
+        ({"clusters": [WEST | {"status": WEST["status"] | {"conditions": [MISMATCH]}}]}, ["Mismatch"]),
+        ({"claims_by_cluster": {"gone": 3}}, ["ClaimsWithoutCluster"]),
+        (NAMED | {"claims_by_cluster": {"west": 3}}, [hub.NOT_JOINED]),
+        (NAMED | {"clusters": [WEST | {"status": {"clusterUID": "other"}}]}, [hub.NOT_JOINED]),
+    ],
+)
+def test_each_problem_of_a_fleet_is_found_on_its_side(change: Object, reasons: list[str]) -> None:
+    assert [finding.reason for finding in problems(change)] == reasons

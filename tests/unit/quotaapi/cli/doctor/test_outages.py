@@ -1,0 +1,157 @@
+"""`quotaapi doctor` names the cause of an outage first, and gives advice that loses no data."""
+
+from dataclasses import replace
+
+import pytest
+
+from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, NO_HEARTBEAT
+from apis.meta.values import Object
+from quotaapi.cli.doctor.findings import Severity
+from quotaapi.cli.doctor.state import (
+    ETCD,
+    ETCD_CHECK,
+    METER,
+    SERVERS,
+    SPACE_CHECK,
+    STORE_CHECK,
+)
+from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.doctor_states import (
+    BACKUP,
+    CRASHED,
+    METERED,
+    SOUND,
+    VOLUMES,
+    claims,
+    job,
+    moved,
+    nodes,
+    pod,
+    problems,
+    run_doctor,
+    scaled,
+    status,
+    unready_meter,
+    with_pods,
+)
+
+NO_API: Object = {"api_error": "service unavailable", "meters": [], "quotas": []}
+SWITCH_ON: Object = {
+    "webhook_configuration": {"metadata": {"annotations": {EMERGENCY_ANNOTATION: "true", CLUSTER_ANNOTATION: "east"}}}
+}
+
+
+OUTAGES: dict[str, tuple[Object, list[str]]] = {
+    "etcd stopped": (scaled(ETCD, 0) | NO_API, ["etcd is down", "--replicas=3"]),
+    "no quorum": (
+        with_pods(pod(ETCD, 0, {}), pod(ETCD, 1, CRASHED)) | NO_API,
+        ["etcd is down", "last words"],
+    ),
+    "etcd unreachable": (
+        {"health": {ETCD_CHECK: False, STORE_CHECK: False}} | NO_API,
+        ["reach etcd"],
+    ),
+    "etcd full": ({"health": {SPACE_CHECK: False}}, ["full"]),
+    "lost data": (
+        with_pods(pod(SERVERS, 0, {})) | {"health": {STORE_CHECK: False}} | NO_API,
+        ["4711", "docs/tasks/backup.md"],
+    ),
+    "no certificate": (
+        with_pods(pod(SERVERS, 0, {})) | {"secrets": set()} | NO_API,
+        ["cronjob/quotaapi-register"],
+    ),
+    "meter stopped": (scaled(METER, 0), ["meter is down", "scale deploy/quotaapi-meter"]),
+    "meter without image": (
+        with_pods(pod(METER, 0, {"waiting": {"reason": "ErrImagePull"}})),
+        ["quotaapi:typo"],
+    ),
+    "meter silent": (unready_meter(NO_HEARTBEAT), ["heartbeat", "rollout restart"]),
+}
+
+
+@pytest.mark.parametrize("outage", OUTAGES)
+def test_an_outage_has_one_cause_and_the_switch_stays_on_until_it_is_over(outage: str) -> None:
+    change, facts = OUTAGES[outage]
+
+    cause, switch = problems(change | SWITCH_ON)
+
+    assert cause.severity is Severity.ERROR
+    assert mentions(str(cause), *facts)
+    assert not any("delete" in line for line in cause.commands)
+    assert (switch.reason, switch.commands) == ("EmergencySwitch", ())
+
+
+NOT_INSTALLED: Object = NO_API | {
+    "api_service": None,
+    "webhook_configuration": None,
+    "store_id": "",
+    "health": {},
+}
+UNBOUND = with_pods(*(pod(ETCD, number, {}) for number in range(3))) | {
+    "volume_claims": claims("Pending", *VOLUMES) | claims("Bound", "snapshots")
+}
+TYPO = a_meter("pods", action="Deny", prices=[{"metric": "nvidia.com/gpu", "perHour": "1"}], **METERED)
+REJECTED: Object = {
+    "jobs": [job("quotaapi-check-meters", "Failed", "PodFailurePolicy")],
+    "pods": [pod("quotaapi-check-meters", 0, CRASHED, **{"job-name": "job-1"})],
+    "workloads": {},
+}
+
+
+@pytest.mark.parametrize(
+    ("change", "facts"),
+    [
+        (scaled(ETCD, 2), ["lost a member", "--replicas=3"]),
+        (with_pods(pod(ETCD, 1, CRASHED)), ["lost a member", "delete pvc data-1"]),
+        (NOT_INSTALLED | UNBOUND, ["fsat", "fast", "helm uninstall", "etcd.storageClass"]),
+        (NOT_INSTALLED | REJECTED, ["last words", "meter.prices"]),
+        (NOT_INSTALLED | {"workloads": {}}, ["Install"]),
+        ({"meters": [TYPO | status("Ready", "True")]}, ["requests.nvidia.com/gpu"]),
+        ({"volume_claims": claims("Bound", *VOLUMES)}, ["snapshots", "backup.claim"]),
+        ({"jobs": [job(BACKUP, "Failed")]}, ["job-1", "--from=cronjob/quotaapi-backup"]),
+        ({"probe_error": "timeout"}, ["dry run", "meter.clients"]),
+        (SWITCH_ON, ["kubectl annotate"]),
+    ],
+)
+def test_a_failure_is_one_error_with_its_remedy(change: Object, facts: list[str]) -> None:
+    (finding,) = problems(change)
+
+    assert finding.severity is Severity.ERROR
+    assert mentions(str(finding), *facts)
+
+
+@pytest.mark.parametrize(
+    "member",
+    [with_pods(pod(ETCD, 2, {})), {"pods": SOUND.pods[:-1], "terminating_pods": [pod(ETCD, 2, {})]}],
+    ids=["unready", "evicted"],
+)
+def test_a_dead_node_is_named_first_and_its_volume_is_kept(member: Object) -> None:
+    node, etcd = problems(nodes("Unknown") | member)
+
+    assert node.severity is Severity.ERROR
+    assert mentions(str(node), "quotaapi-etcd-2", "taint node node-2 node.kubernetes.io/out-of-service")
+    assert "delete" not in str(etcd)
+
+
+@pytest.mark.parametrize("member", [pod(ETCD, 2, {}), moved(pod(ETCD, 2), "") | status("PodScheduled", "False")])
+def test_a_member_that_waits_during_a_drain_keeps_its_volume(member: Object) -> None:
+    (finding,) = problems(with_pods(member))
+
+    assert "delete" not in str(finding)
+
+
+def test_an_installation_that_had_data_is_never_told_to_uninstall() -> None:
+    (finding,) = problems(UNBOUND | NO_API)
+
+    assert (finding.reason, finding.commands) == ("NoStorageClass", ())
+
+
+def test_the_cause_is_printed_first_and_only_what_was_checked_is_ok(capsys) -> None:
+    run_doctor(replace(SOUND, **scaled(ETCD, 0) | NO_API | SWITCH_ON))
+
+    lines = capsys.readouterr().out.splitlines()
+    assert lines[0].split()[:2] == ["error", "etcd:"]
+    passed = [line.removeprefix("ok").strip() for line in lines if line.startswith("ok")]
+    assert passed == ["Installation", "Nodes", "Backups", "Jobs", "Spreading", "Access to the meter"]
