@@ -13,7 +13,6 @@ SUITES = (
     "tests.conformance.admission",
     "tests.conformance.api",
     "tests.conformance.audit",
-    "tests.conformance.manifests",
     "tests.conformance.stored_formats",
     "tests.faults.fuzz",
     "tests.faults",

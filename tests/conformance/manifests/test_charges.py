@@ -4,8 +4,8 @@ import pytest
 import yaml
 
 from apis.meta.values import Object
-from tests.conformance.manifests.files import MANIFESTS
 from tests.helpers.objects.admission_examples import charge_by
+from tests.helpers.objects.gardener_manifests import MANIFESTS
 
 CHARGES = {
     # 2 x ecs.sn2ne.xlarge (4, 16Gi), each with 30Gi of cloud_efficiency

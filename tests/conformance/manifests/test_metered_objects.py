@@ -9,7 +9,7 @@ from admission.meter_pricing.expression import Unpriceable
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
-from tests.conformance.manifests.files import MANIFESTS
+from tests.helpers.objects.gardener_manifests import MANIFESTS
 from tests.helpers.objects.prices import cost_of, nanos, shipped_meters
 
 OBJECTS = MANIFESTS.parent / "objects"

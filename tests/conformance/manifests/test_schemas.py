@@ -7,7 +7,7 @@ import pytest
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding import codec
 from apis.meta.values import Object
-from tests.conformance.manifests.files import MANIFESTS
+from tests.helpers.objects.gardener_manifests import MANIFESTS
 from tests.helpers.objects.prepared import faults, settle
 
 FILES = sorted(MANIFESTS.glob("*.yaml"))

@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.manifests.files import MANIFESTS
 from tests.helpers.clients.api import PLURALS
 from tests.helpers.etcd.accounts import charges
 from tests.helpers.etcd.inspection import assert_exact, running_etcd
+from tests.helpers.objects.gardener_manifests import MANIFESTS
 from tests.helpers.server.process import ServerProcess
 
 # machines x (cpu, memory) of the machine type and x volume size on the volume type's class, by hand:

@@ -185,6 +185,6 @@ def test_the_examples_and_all_other_kinds_are_applied_once(cluster: RealCluster,
 
 
 def test_gardeners_manifests_are_applied_once(cluster: RealCluster, tmp_path: Path) -> None:
-    manifests = pytest.importorskip("tests.conformance.manifests.files").MANIFESTS
+    manifests = pytest.importorskip("tests.helpers.objects.gardener_manifests").MANIFESTS
 
     apply_plan_and_destroy(cluster, tmp_path, isolated(sorted(manifests.glob("*.yaml"))))

@@ -1,4 +1,4 @@
-"""Finds the manifests. If they are missing, importing this module skips the importer.
+"""Finds Gardener's example manifests. If they are missing, importing this module skips the importer.
 
 In CI it fails instead, if the folder that should hold them exists. A clone without that folder passes.
 """
