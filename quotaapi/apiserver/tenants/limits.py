@@ -7,6 +7,7 @@ configurable. A client that needs more can be exempted, and each further replica
 import asyncio
 from collections.abc import Callable
 from typing import Final, NamedTuple
+from weakref import WeakValueDictionary
 
 from apis.meta import errors, metrics
 from apis.meta.request_cost import Ticket
@@ -60,11 +61,20 @@ class Tenants:
         self.reads = FairQueue(limits.reads, limits.all_reads, reserved_seats=limits.all_reads.seats // 2)
         self.writes = FairQueue(limits.writes, limits.all_writes)
         self.watches = Pool(limits.all_watches)
+        self._own_watches: WeakValueDictionary[str, Pool] = WeakValueDictionary()
         self.memory = Pool(limits.all_request_bytes)
         self.advice = (
             f'An administrator can exempt you by granting the verb "{EXEMPTING_VERB}" on '
             f"{EXEMPTING_RESOURCE}.{group} cluster-wide."
         )
+
+    def own_watches(self, tenant: str) -> Pool:
+        """Returns the pool for a tenant that has the separating verb. It exists for as long as a ticket uses it.
+
+        Watches can't take turns as requests do, so in the shared pool, others could lock a Shoot's meter out for good.
+        Only administrators grant that verb, so they decide how many of these pools there can be.
+        """
+        return self._own_watches.setdefault(tenant, Pool(self.limits.all_watches))
 
 
 class TenantTicket(Ticket):
@@ -74,6 +84,7 @@ class TenantTicket(Ticket):
         super().__init__(self._free_all)
         self.tenants = tenants
         self._tenant = tenant_of(user, is_separate=is_separate)
+        self._is_separate = is_separate
         self._seats: tuple[FairQueue, int] | None = None
         self._taken: list[tuple[Pool, int]] = []
 
@@ -88,7 +99,8 @@ class TenantTicket(Ticket):
     def start_watch(self, weight: int) -> None:
         """Counts the request as `weight` watches, instead of everything that it has occupied so far."""
         self._free_all()
-        self._take(self.tenants.watches, "watches", weight)
+        pool = self.tenants.own_watches(self._tenant) if self._is_separate else self.tenants.watches
+        self._take(pool, "watches", weight)
 
     def hold(self, size: int) -> None:
         self._take(self.tenants.memory, "requests", size)
