@@ -24,12 +24,12 @@ from quotaapi.https.service_certificate import issue_service_certificate
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
-from quotaapi.kube.objects import owner_references
 from quotaapi.meter.cluster import hub
 from quotaapi.meter.cluster.membership import ShootChanged
 from quotaapi.meter.eviction.evictor import Evictor
 from quotaapi.meter.installation.configuration import Installation, InstallationError
 from quotaapi.meter.installation.endpoints import Endpoints, Reviewer, ServingCertificate, listening
+from quotaapi.meter.installation.owner import Owner
 from quotaapi.meter.installation.reconciler import WebhookReconciler
 from quotaapi.meter.installation.uninstall import leave
 from quotaapi.meter.kueue.controller import WorkloadController
@@ -74,8 +74,13 @@ async def _meter(options: argparse.Namespace) -> None:
         if installation is None:
             return
         _announce(options, installation, cluster, server)
-        await _serve(options, installation, cluster, server, stop)
-        if not options.observe and await _is_uninstalled(cluster, installation):
+        owner = Owner(cluster, installation.owner)
+        async with asyncio.TaskGroup() as tasks, AsyncExitStack() as running:
+            # On the hub, `helm uninstall` removes the servers too, and keeps their data as it is.
+            if installation.owner and options.quota_kubeconfig:
+                running.callback(tasks.create_task(owner.watch()).cancel)
+            await _serve(options, installation, cluster, server, stop)
+        if not options.observe and await owner.is_gone():
             released = await leave(server, installation.cluster, installation.cluster_uid)
             _log.info("the meter was uninstalled; claims released: %d", released)
 
@@ -140,19 +145,6 @@ async def _unless(stop: asyncio.Event, discovery: Coroutine[object, object, Inst
     await asyncio.wait((discovering, stopping), return_when=asyncio.FIRST_COMPLETED)
     stopping.cancel()
     return None if discovering.cancel() else discovering.result()
-
-
-async def _is_uninstalled(cluster: KubeClient, installation: Installation) -> bool:
-    """Reports whether the meter is being uninstalled rather than restarted.
-
-    The flag `--owner` names a ClusterRole that is installed together with the meter. If that role is gone,
-    the meter is being uninstalled. If the role can't be read, the result is False.
-    """
-    try:
-        return await owner_references(cluster, installation.owner) is None
-    except KubeError as error:
-        _log.warning("keeping the claims, because the ClusterRole named by --owner cannot be read: %s", error)
-        return False
 
 
 def _announce(options: argparse.Namespace, installation: Installation, cluster: KubeClient, server: KubeClient) -> None:
