@@ -6,9 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from admission.meter_pricing.limited_metrics import known_selector
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
-from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -92,7 +90,7 @@ class MeterService:
         self._meters = Informer(
             server,
             METERS.path(),
-            _usable_meter,
+            reduced_meter,
             lambda *_: self._outdated.set(),
             watch_query={"specChangesOnly": "true"},
         )
@@ -216,7 +214,7 @@ class MeterService:
         """Stops and starts tasks so that they match the current Meters. Returns whether any task was stopped
         or started.
         """
-        meters = {key.name: meter for key, meter in self._meters.values.items() if meter}
+        meters = {key.name: meter for key, meter in self._meters.values.items()}
         outdated = [
             name
             for name, running in self._inventories.items()
@@ -253,14 +251,3 @@ class MeterService:
     def _limits_changed(self) -> None:
         for inventory in self._inventories.values():
             inventory.limits_changed()
-
-
-def _usable_meter(obj: Object) -> RawMeter | None:
-    """Returns a reduced Meter, or None if this version can't tell which namespaces it selects.
-
-    The cluster then reports nothing about that Meter, so the server shows it as not ready.
-    """
-    if known_selector(obj["spec"]["namespaceSelector"]) is None:
-        _log.error("the namespaceSelector of the Meter %s needs a newer version of the meter", obj["metadata"]["name"])
-        return None
-    return reduced_meter(obj)

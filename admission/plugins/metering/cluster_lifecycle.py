@@ -45,5 +45,5 @@ class ClusterLifecycle:
         if entries_of(attributes.old):
             attributes.warnings.append(
                 f"the meter in {name} has not been uninstalled. If it is still running, it applies each Meter's "
-                "failurePolicy, which by default refuses new pods"
+                "failurePolicy, which by default refuses new pods, even if the cluster's action was Warn"
             )

@@ -1,14 +1,16 @@
 """The clients and caches that all Meters share, similar to the ControllerContext of kube-controller-manager."""
 
+import logging
 import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, cast
 
-from admission.meter_pricing.limited_metrics import Quota, limited_by, parse_quota
+from admission.meter_pricing.limited_metrics import Quota, known_selector, limited_by, parse_quota
 from apis.garden.v1beta1.metering.meter import DENY, OBSERVE, WARN
 from apis.garden.v1beta1.quotas.quota import MAX_DEPTH
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.clock import utc_now
+from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.events import EventRecorder
@@ -22,6 +24,8 @@ from quotaapi.meter.cluster.membership import Membership
 from quotaapi.meter.cluster.namespaces import Labels, Namespaces
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.workloads.running_services import RunningServices
+
+_log = logging.getLogger(__name__)
 
 _SHOOTS: Final = METERS._replace(plural="shoots")
 
@@ -42,11 +46,30 @@ def identity_and_spec(obj: Object) -> Object:
 
 
 def reduced_meter(obj: Object) -> RawMeter:
-    """Returns a Meter's name, uid, generation and spec. An action that only a newer version knows becomes `Deny`."""
+    """Returns a Meter's name, uid, generation and spec.
+
+    A value that only a newer version knows must not let requests pass unchecked. So an unknown action becomes `Deny`,
+    and an unknown expression in the selector matches every namespace.
+    """
     meter = identity_and_spec(obj)
     if meter["spec"]["action"] not in (DENY, WARN, OBSERVE):
         meter["spec"] = meter["spec"] | {"action": DENY}
+    selector = meter["spec"]["namespaceSelector"]
+    if known_selector(selector) is None:
+        _log.error("the Meter %s may select too many namespaces until the meter is upgraded", obj["metadata"]["name"])
+        meter["spec"] = meter["spec"] | {"namespaceSelector": _known_terms(selector)}
     return cast("RawMeter", meter)
+
+
+def _known_terms(selector: Object) -> Object:
+    labels = dict_at(selector, "matchLabels").items()
+    expressions = list_at(selector, "matchExpressions")
+    known = {
+        "matchLabels": {key: value for key, value in labels if known_selector({"matchLabels": {key: value}})},
+        "matchExpressions": [term for term in expressions if known_selector({"matchExpressions": [term]})],
+    }
+    # kube-apiserver drops empty fields, so the stored webhook would never equal the desired one.
+    return {field: terms for field, terms in known.items() if terms}
 
 
 class MeterContext:

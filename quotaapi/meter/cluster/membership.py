@@ -29,17 +29,12 @@ class ShootChanged(Exception):
 
 
 class Membership:
-    """Caches the MeteredCluster while `informer` runs, and calls `changed` when it changes.
-
-    `only_warns` is true if its action is `Warn`. That outlasts the object, so that retiring a cluster in which nothing
-    was refused doesn't start to refuse everything.
-    """
+    """Caches the MeteredCluster while `informer` runs, and calls `changed` when it changes."""
 
     def __init__(self, server: KubeClient, settings: MeterSettings, changed: Callable[[], None]) -> None:
         self._settings = settings
         self._changed = changed
         self._logged = ""
-        self.only_warns = False
         self.path = f"{CLUSTERS.path()}/{settings.cluster}"
         self.informer = Informer(
             server,
@@ -52,6 +47,11 @@ class Membership:
     @property
     def obj(self) -> Object | None:
         return next(iter(self.informer.values.values()), None)
+
+    @property
+    def only_warns(self) -> bool:
+        """Whether the cluster's action is `Warn`. It ends with the object, because a new replica couldn't know it."""
+        return text_at(self.obj, "spec", "action") == WARN
 
     @property
     def fault(self) -> str:
@@ -77,8 +77,6 @@ class Membership:
     def _updated(self) -> None:
         if not self.informer.synced.is_set():
             return
-        if self.obj is not None:
-            self.only_warns = self.obj["spec"]["action"] == WARN
         why = obstacle(self.obj, self._settings.cluster, self._settings.cluster_uid)
         if why and why != self._logged:
             _log.warning("nothing is metered, because %s", why)

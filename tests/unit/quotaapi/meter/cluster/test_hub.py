@@ -76,17 +76,31 @@ async def test_a_quota_with_an_unknown_value_still_limits_and_others_still_evict
         assert {"example.com/newer", "example.com/known"} <= service.context.limited
 
 
-async def test_a_meter_with_an_unknown_value_does_not_affect_the_others() -> None:
+async def test_a_meter_with_an_unknown_value_still_checks_requests() -> None:
+    known = {"matchLabels": {"metered": "true"}}
     server = Unvalidated(
         a_metered_cluster(action="Audit"),
         a_meter("pods", action="Audit", failurePolicy="Queue"),
         a_meter("secrets", action="Deny", charges=[{"metrics": "newFunction(object)"}]),
-        a_meter("services", action="Deny", namespaceSelector=NEW_SELECTOR),
+        a_meter("services", action="Deny", namespaceSelector=NEW_SELECTOR | known),
     )
     async with running(server) as service:
         await until(lambda: service.synced)
 
-        assert {found.name: found.fails_closed for found in service.resources} == {"pods": True, "secrets": True}
+        selectors = {found.name: found.namespace_selector for found in service.resources if found.fails_closed}
+        assert selectors.keys() == {"pods", "secrets", "services"}
+        assert selectors["services"] == known
+
+
+async def test_a_clusters_action_ends_with_its_object_as_it_would_after_a_restart() -> None:
+    cluster = a_metered_cluster(action="Warn")
+    async with running(Unvalidated(cluster, a_meter(action="Deny"))) as service:
+        await until(lambda: service.synced)
+        assert not service.resources[0].fails_closed
+
+        service.context.membership.informer.remove(cluster)
+
+        assert service.context.action_of(service.inventories["pods"].meter) == "Deny"
 
 
 @pytest.mark.parametrize(
