@@ -11,11 +11,13 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import partial
 from pathlib import Path
-from typing import cast
+from typing import Final, cast
 
 from aiohttp import web
 
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
+from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.client.hub import refuse_member
 from quotaapi.console.web.application import application
 from quotaapi.console.web.sign_in import MAX_TOKEN_LENGTH, TokenLogin
 from quotaapi.console.web.visitors import LocalLogin, Login, ProxyLogin
@@ -24,6 +26,10 @@ from quotaapi.https.connection import ServerConnection, mark_authenticated
 from quotaapi.https.unauthenticated import UnauthenticatedConnections
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.client_config import CONNECTIONS
+from quotaapi.kube.errors import KubeError
+from quotaapi.kube.kube_api import ClusterAccessError
+
+_MEMBER_CHECK_SECONDS: Final = 5.0
 
 
 async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
@@ -35,6 +41,18 @@ async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
     async with serving_ui(login, listener):
         print(f"The web UI for {login.client.server} is running. Open\n  {login.address}", flush=True)
         await stop.wait()
+
+
+async def _check_for_member(client: KubeClient) -> None:
+    """Raises a ClusterAccessError that names the hub, and closes the client, if the cluster is a member."""
+    try:
+        async with asyncio.timeout(_MEMBER_CHECK_SECONDS):
+            await refuse_member(client, "")
+    except ConsoleError as error:
+        await client.close()
+        raise ClusterAccessError(str(error)) from None
+    except (KubeError, TimeoutError):
+        pass  # The pages explain an outage, and recover from it.
 
 
 @asynccontextmanager
@@ -89,5 +107,6 @@ async def _login(options: argparse.Namespace, host: str, port: int) -> Login:
             return ProxyLogin(client, options.origin, options.trusted_proxy)
         return TokenLogin(client, options.origin)
     client = await KubeClient.connect(kubeconfig_of(options), time.monotonic, overrides=overrides)
+    await _check_for_member(client)
     origin = f"http://{f'[{host}]' if ':' in host else host}:{port}"
     return LocalLogin(client, origin, client.namespace)
