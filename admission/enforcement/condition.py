@@ -21,7 +21,8 @@ never been ready, the condition is Unknown during the grace period. It is also U
 silent (see `heartbeats`).
 
 The hub's trouble affects every quota. A member that is silent, unready or weakened only affects the quotas under which
-it has claims. The other quotas stay enforced, and name that member in their message.
+it has claims. The other quotas stay enforced, and name that member in their message. What a member reports about
+its namespaces only affects the quotas that it may charge.
 
 If a Meter is only unready because the server refuses some claims, just the quotas that should count those claims
 are affected. Their usage is known to be wrong, so they get no grace period. The meter reports a long backlog like
@@ -76,7 +77,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     meters = sorted({meter for group in charging.values() for meter in group}, key=lambda state: state.name)
     uncharged = [metric for metric, group in charging.items() if not group]
     found = list(uncharged_metrics(uncharged, metering))
-    found += uncounted_devices(charging, metering)
+    found += uncounted_devices(quota, charging, namespaces or {}, metering)
     found += ignored_metrics(charging, metering)
     for meter in meters:
         found += meter_problems(quota, meter, metering)

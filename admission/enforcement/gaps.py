@@ -4,8 +4,8 @@ Each ordinary cluster has one record of its gaps. All Shoots of a namespace shar
 create any number of them over time.
 
 A full record never forgets a gap, because the bill would then look complete. Instead, the two gaps that are closest
-to each other are joined, and the time between them counts as a gap too. If it has too many names, the longest list of
-them is dropped, so that this gap concerns all namespaces or all Meters.
+to each other are joined, and the time between them counts as a gap too. That also happens if it repeats too many
+namespaces. As a last resort, the longest list of names is dropped, so that its gap concerns all namespaces or Meters.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
@@ -111,16 +111,23 @@ def with_gaps(stored: Sequence[Gap], *new: Gap) -> list[Gap]:
         # One team's gaps must not lengthen a gap that is on everyone's bill.
         general = [gap for gap in gaps if not gap.affected_namespaces]
         confined = [gap for gap in gaps if gap.affected_namespaces]
-        earlier, later = min((*pairwise(general), *pairwise(confined)), key=lambda pair: pair[1].start - pair[0].end)
-        gaps.remove(later)
-        gaps[gaps.index(earlier)] = _joined(earlier, later)
+        _join_closest(gaps, (*pairwise(general), *pairwise(confined)))
     while sum(map(_name_count, gaps)) > MAX_NAMES:
         largest = max(gaps, key=_name_count)
+        confined = [gap for gap in gaps if gap.affected_namespaces]
         if len(largest.meters) > len(largest.affected_namespaces):
             gaps[gaps.index(largest)] = largest._replace(meters=())
+        elif len(confined) > 1 and len({name for gap in confined for name in gap.affected_namespaces}) < MAX_NAMES // 2:
+            _join_closest(gaps, pairwise(confined))
         else:
             gaps[gaps.index(largest)] = largest._replace(affected_namespaces=())
     return gaps
+
+
+def _join_closest(gaps: list[Gap], pairs: Iterable[tuple[Gap, Gap]]) -> None:
+    earlier, later = min(pairs, key=lambda pair: pair[1].start - pair[0].end)
+    gaps.remove(later)
+    gaps[gaps.index(earlier)] = _joined(earlier, later)
 
 
 def _join_within(
@@ -151,12 +158,12 @@ def _joined(earlier: Gap, later: Gap) -> Gap:
     return earlier._replace(
         cluster=earlier.cluster if earlier.cluster == later.cluster else "",
         end=max(earlier.end, later.end),
-        meters=_union(earlier.meters, later.meters),
-        affected_namespaces=_union(earlier.affected_namespaces, later.affected_namespaces),
+        meters=union_of_names(earlier.meters, later.meters),
+        affected_namespaces=union_of_names(earlier.affected_namespaces, later.affected_namespaces),
     )
 
 
-def _union(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
+def union_of_names(first: Sequence[str], second: Sequence[str]) -> tuple[str, ...]:
     """Combines two lists of names, where an empty list stands for all names."""
     return tuple(sorted({*first, *second})) if first and second else ()
 

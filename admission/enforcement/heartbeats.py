@@ -8,7 +8,11 @@ The heartbeat that moves it again stores the gap, in the same transaction. That 
 * Without heartbeats, the time stands still for all namespaces, because nobody knows which ones the cluster now has.
 * If writes fail, are refused or wait in a backlog, it stands still for their namespaces.
 * If a replica cannot watch a Meter's objects, it names all namespaces that the Meter selects.
-* If a Meter or a MeteredCluster is deleted, the record is *retired*. It is picked up again if they come back.
+* If a Meter or a MeteredCluster is deleted, the record is *retired*. It is picked up again if they come back, even
+  if the cluster then has another name.
+
+For a restricted member, "all namespaces" only means those that it may charge. They are stored with the time, so that
+neither a later restriction nor the deletion of the MeteredCluster changes which bills list a gap.
 
 Each replica does all the work, so a namespace only stays delayed while all replicas say so. They needn't remember
 anything across a restart, and their clocks don't matter.
@@ -77,12 +81,16 @@ class Heartbeat(NamedTuple):
 
     `time` is that of the last one from a replica that was watching the objects, and `heard` is that of the last one
     from any replica. `delayed` maps namespaces, or `ALL_NAMESPACES`, to the time at which their delay began.
+
+    `restriction` has the sorted namespaces of a restricted member, and is otherwise empty.
     """
 
     sender: Sender
     time: datetime
     heard: datetime
     delayed: Mapping[str, datetime] = MappingProxyType({})
+    restriction: tuple[str, ...] = ()
+    cluster_uid: str = ""
 
     @staticmethod
     def of_record(record: Record) -> "Heartbeat":
@@ -94,6 +102,10 @@ class Heartbeat(NamedTuple):
             fields["heard"] = format_rfc3339(self.heard)
         if self.delayed:
             fields["delayed"] = {name: format_rfc3339(since) for name, since in self.delayed.items()}
+        if self.restriction:
+            fields["restriction"] = list(self.restriction)
+        if self.cluster_uid:
+            fields["clusterUID"] = self.cluster_uid
         return codec.encode(fields)
 
     def is_overdue(self, now: datetime) -> bool:
@@ -108,7 +120,7 @@ class Heartbeat(NamedTuple):
                 cluster,
                 since,
                 meters=(meter,),
-                affected_namespaces=() if name == ALL_NAMESPACES else (name,),
+                affected_namespaces=self.restriction if name == ALL_NAMESPACES else (name,),
             )
             for name, since in {ALL_NAMESPACES: self.heard, **self.delayed}.items()
             if now - since > TIMEOUT
@@ -116,11 +128,15 @@ class Heartbeat(NamedTuple):
 
     def after(self, progress: Progress, now: datetime) -> "Heartbeat":
         """Returns the record after another heartbeat. The caller must store the gaps that it no longer has."""
-        delayed = dict(self.delayed) if ALL_NAMESPACES in progress.delays else {}
-        for name, seconds in progress.delays.items():
+        delays = progress.delays
+        if self.restriction and delays.keys() - self.restriction:
+            # This can't go on that namespace's bill, but the total must not look complete either.
+            delays = {ALL_NAMESPACES: max(delays.values())}
+        delayed = dict(self.delayed) if ALL_NAMESPACES in delays else {}
+        for name, seconds in delays.items():
             since = self.delayed.get(name) or self.delayed.get(ALL_NAMESPACES) or self._start_of_delay(seconds, now)
             delayed[name] = min(since, now)
-        return Heartbeat(self.sender, now if progress.is_watching else min(self.time, now), now, delayed)
+        return self._replace(time=now if progress.is_watching else min(self.time, now), heard=now, delayed=delayed)
 
     def _start_of_delay(self, seconds: int, now: datetime) -> datetime:
         if now - self.heard > TIMEOUT:
@@ -139,9 +155,12 @@ def _decode(body: bytes) -> Heartbeat:
         parse_rfc3339(fields["time"]),
         parse_rfc3339(fields.get("heard", fields["time"])),
         {name: parse_rfc3339(since) for name, since in fields.get("delayed", {}).items()},
+        tuple(fields.get("restriction", ())),
+        fields.get("clusterUID", ""),
     )
 
 
 def overdue(records: Iterable[Record], now: datetime) -> list[Heartbeat]:
     """Returns the last heartbeats of the senders that are silent."""
-    return [last for last in map(Heartbeat.of_record, records) if last.is_overdue(now)]
+    cutoff = now - TIMEOUT
+    return [last for record in records if (last := _decode(record.body)).time < cutoff]

@@ -1,6 +1,6 @@
 """Finds the reasons, in the members' `status.namespaces`, why a quota doesn't apply as the hub's labels suggest."""
 
-from collections.abc import Container, Iterator
+from collections.abc import Collection, Iterator
 
 from admission.enforcement.meter_checks import METERED, named_clusters
 from admission.enforcement.metering import Metering, MeterState, quota_key
@@ -10,7 +10,7 @@ from apis.meta.values import Object
 
 
 def member_namespaces(
-    quota: Object, meter: MeterState, namespaces: Container[str], metering: Metering
+    quota: Object, meter: MeterState, namespaces: Collection[str], metering: Metering
 ) -> Iterator[Verdict]:
     """Yields a verdict for each way in which members' namespaces can exceed a quota. `namespaces` are the hub's."""
 
@@ -23,7 +23,11 @@ def member_namespaces(
             f"a namespace in {named_clusters(bypassing)} has the quota's labels, but doesn't count against it, "
             f"because its namespace on the hub lacks them: {_see(bypassing)}"
         )
-        yield Verdict("False", NamespaceReason.LABELS_DIFFER.value, message)
+        # A member can give its namespace the labels of any quota, and the hub can't tell whether it should have them.
+        if metering.able_to_charge(quota_key(quota), namespaces, meter, bypassing):
+            yield Verdict("False", NamespaceReason.LABELS_DIFFER.value, message)
+        else:
+            yield Verdict("True", METERED, message)
     if unmetered := clusters_with(NamespaceReason.NOT_METERED):
         message = f"one of the quota's namespaces is not metered in {named_clusters(unmetered)}: {_see(unmetered)}"
         if metering.affecting(quota, meter, unmetered):

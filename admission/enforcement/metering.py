@@ -1,6 +1,6 @@
 """A snapshot of the Meters, from which the `Enforced` condition and the reports' warnings are computed."""
 
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Set
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import filterfalse
@@ -52,6 +52,9 @@ class MeterState:
 
     `excluded` contains the namespaces that the meter ignores in at least one cluster. `shared_clusters` names the
     clusters that aren't Shoots, and `hubs` those of them in which the servers run.
+
+    `restrictions` maps each restricted member to the namespaces that it can affect. What it reports about other
+    namespaces is left out. `device_class_metrics` maps the metrics of DeviceClasses to the clusters that have them.
     """
 
     def __init__(self, meter: Object, reports: Sequence[ClusterReport] = ()) -> None:
@@ -72,14 +75,9 @@ class MeterState:
         self.warning = {report.cluster for report in shared if report.only_warns}
         self.in_emergency = _with_reason(shared, EMERGENCY_SWITCH)
         self.unable_to_evict = {report.cluster for report in shared if not report.entry.get("mayEvict")}
-        self.device_class_metrics: set[str] = {
-            metric for entry in entries for metric in list_at(entry, "deviceClassMetrics")
-        }
-        self.uncounted: dict[str, Mapping[str, str]] = {
-            namespace["name"]: {**dict_at(namespace, "labels"), NAME_LABEL: namespace["name"]}
-            for entry in entries
-            for namespace in list_at(entry, "uncountedNamespaces")
-        }
+        self.restrictions = {report.cluster: report.restriction for report in shared if report.restriction}
+        self.device_class_metrics = _device_class_metrics(shared)
+        self.uncounted = _uncounted(shared)
         self.member_findings = _member_findings(shared)
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
@@ -109,11 +107,32 @@ def _with_reason(reports: Iterable[ClusterReport], reason: str) -> set[str]:
     return {report.cluster for report in reports if ready_condition(report.entry).get("reason") == reason}
 
 
+def _device_class_metrics(reports: Iterable[ClusterReport]) -> dict[str, set[str]]:
+    found: dict[str, set[str]] = {}
+    for report in reports:
+        for metric in list_at(report.entry, "deviceClassMetrics"):
+            found.setdefault(metric, set()).add(report.cluster)
+    return found
+
+
+def _uncounted(reports: Iterable[ClusterReport]) -> dict[str, Mapping[str, str]]:
+    found: dict[str, Mapping[str, str]] = {}
+    for report in reports:
+        for namespace in list_at(report.entry, "uncountedNamespaces"):
+            if report.speaks_for(name := namespace["name"]):
+                # A restricted member could otherwise pick the labels of any quota.
+                labels = {} if report.restriction else dict_at(namespace, "labels")
+                found[name] = {**found.get(name, {}), **labels, NAME_LABEL: name}
+    return found
+
+
 def _member_findings(reports: Iterable[ClusterReport]) -> dict[str, dict[str, set[str]]]:
     """Returns the clusters that list a namespace, by reason, and then by the quota's key or the hub's namespace."""
     found: dict[str, dict[str, set[str]]] = {}
     for report in reports:
         for finding in report.namespaces:
+            if not report.speaks_for(finding["chargedTo"]):
+                continue
             quota = finding.get("quotaRef")
             subject = object_key(QUOTA.plural, quota["namespace"], quota["name"]) if quota else finding["chargedTo"]
             found.setdefault(finding["reason"], {}).setdefault(subject, set()).add(report.cluster)
@@ -148,7 +167,7 @@ class Metering:
     `overdue` contains the last heartbeats of the silent meters, except for those in Shoots.
 
     `clusters_under` takes a quota's storage key, and returns the clusters that have claims under it. If it is also
-    given a namespace, only the claims there count.
+    given a namespace, only the claims there count. `clusters` names all MeteredClusters.
     """
 
     meters: Mapping[str, MeterState]
@@ -158,6 +177,7 @@ class Metering:
     uncounted_by_quota: Mapping[str, Set[str]] = field(default_factory=dict)
     overdue: Sequence[Heartbeat] = ()
     clusters_under: Callable[[str, str], Set[str]] = lambda _quota, _namespace: frozenset()
+    clusters: Set[str] = frozenset()
 
     def for_quota(self, quota: Object) -> "Metering":
         """Returns the snapshot to judge a quota by. A quota for Shoots is judged as if a CloudProfile existed."""
@@ -178,6 +198,21 @@ class Metering:
         is_per_namespace = "quotaRef" in quota["spec"] and quota["spec"]["scope"] == Scope.PROJECT
         namespace = quota["metadata"]["namespace"] if is_per_namespace else ""
         return troubled & (meter.hubs | self.clusters_under(quota_key(quota), namespace))
+
+    def able_to_charge(
+        self, quota: str, namespaces: Collection[str], meter: MeterState, clusters: Set[str]
+    ) -> set[str]:
+        """Returns those of `clusters` that may charge one of `namespaces`, or have claims under a quota.
+
+        `quota` is a storage key, or is empty to consider only the namespaces.
+        """
+        return {
+            cluster
+            for cluster in clusters
+            if cluster not in meter.restrictions
+            or not meter.restrictions[cluster].isdisjoint(namespaces)
+            or (quota and cluster in self.clusters_under(quota, ""))
+        }
 
     def charging(self, metric: str) -> list[MeterState]:
         """Returns the Meters that can charge a canonical metric."""

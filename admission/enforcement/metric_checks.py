@@ -1,9 +1,9 @@
 """Finds the metrics of a quota that no Meter charges."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
-from admission.enforcement.metering import Metering, MeterState
+from admission.enforcement.metering import Metering, MeterState, quota_key
 from admission.enforcement.verdict import Verdict
 from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.common.fields import (
@@ -17,6 +17,7 @@ from apis.garden.v1beta1.common.metric_names import (
 )
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
 from apis.meta.unstructured import list_at
+from apis.meta.values import Object
 
 _DEVICE_VENDORS: Final = ("nvidia.com/", "amd.com/", "gpu.intel.com/")
 _OBJECT_COUNTS: Final = ("configmaps", "replicationcontrollers", "resourcequotas", "secrets")
@@ -43,13 +44,19 @@ def uncharged_metrics(metrics: Sequence[str], metering: Metering) -> Iterator[Ve
         )
 
 
-def uncounted_devices(metrics: Iterable[str], metering: Metering) -> Iterator[Verdict]:
+def uncounted_devices(
+    quota: Object, metrics: Iterable[str], namespaces: Collection[str], metering: Metering
+) -> Iterator[Verdict]:
     """Yields a problem if pods can avoid a quota's `metrics` by getting GPUs through ResourceClaims."""
     pods = metering.meters.get(PODS)
     devices = metering.meters.get(RESOURCE_CLAIMS)
     if pods is None or (devices is not None and not devices.is_skipped):
         return
-    avoidable = set(pods.device_class_metrics)
+    avoidable = {
+        metric
+        for metric, clusters in pods.device_class_metrics.items()
+        if metering.able_to_charge(quota_key(quota), namespaces, pods, clusters)
+    }
     if any(price["metric"] in avoidable for price in list_at(pods.spec, "prices")):
         avoidable.add(COST)
     if affected := sorted(avoidable.intersection(metrics)):

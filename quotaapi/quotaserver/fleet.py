@@ -4,7 +4,8 @@ A fleet can have hundreds of clusters, and every read of an AppliedQuota needs t
 until the records that it was computed from change.
 """
 
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence, Set
+from functools import cache
 
 from admission.enforcement.metering import MeterState
 from apis.garden.storage_keys import resource_prefix
@@ -25,12 +26,15 @@ class Fleet:
     def __init__(self, reader: Reader, namespaces: NamespaceSource) -> None:
         self._reader = reader
         self._namespaces = namespaces
+        self._records: Sequence[Record] = ()
         self._clusters: dict[bytes, Object] = {}
         self._states: Mapping[str, MeterState] = {}
         self._system_uid = ""
         self._inputs: object = None
         self._index_values: Sequence[str] = ()
         self._charged: Mapping[str, Set[str]] = {}
+        self.names: Set[str] = frozenset()
+        """The names of the MeteredClusters, as of the latest call to a coroutine."""
 
     async def reports(self, meter: Object) -> list[ClusterReport]:
         """Returns what each cluster reports about a Meter."""
@@ -41,10 +45,16 @@ class Fleet:
         """Returns the states of the given Meters, by name."""
         await self._refresh()
         hub_uid = self._hub_uid()
-        inputs = [record.body for record in meters], list(self._clusters), hub_uid
+        inputs = [record.body for record in meters], self._records, hub_uid
         if inputs != self._inputs:
+            clusters = self._clusters.values()
+            by_cluster = cache(self.charged_namespaces)
+
+            def charged(cluster: str) -> Iterable[str]:
+                return by_cluster().get(cluster, ())
+
             self._states = {
-                meter["metadata"]["name"]: MeterState(meter, reports_for(meter, self._clusters.values(), hub_uid))
+                meter["metadata"]["name"]: MeterState(meter, reports_for(meter, clusters, hub_uid, charged))
                 for meter in map(Record.object, meters)
             }
             self._inputs = inputs
@@ -59,11 +69,18 @@ class Fleet:
         return self._charged
 
     async def _refresh(self) -> None:
-        page = await self._reader.list(resource_prefix(METERED_CLUSTER.plural), ListOptions(0))
+        prefix = resource_prefix(METERED_CLUSTER.plural)
+        records = self._reader.cached(prefix)
+        if records is None:
+            records = (await self._reader.list(prefix, ListOptions(0))).records
+        if records == self._records:
+            return
+        self._records = records
         known = self._clusters
         self._clusters = {
-            record.body: known.get(record.body) or without_managed_fields(record.object()) for record in page.records
+            record.body: known.get(record.body) or without_managed_fields(record.object()) for record in records
         }
+        self.names = {cluster["metadata"]["name"] for cluster in self._clusters.values()}
 
     def _hub_uid(self) -> str:
         """Returns the uid of kube-system. It never changes, so it is only looked up until it is found."""
@@ -71,6 +88,13 @@ class Fleet:
             known = self._namespaces.known_namespaces() or {}
             self._system_uid = text_at(known.get("kube-system"), "metadata", "uid")
         return self._system_uid
+
+
+def namespaces_of_cluster(reader: Reader, cluster: str) -> list[str]:
+    """Returns the namespaces in which a cluster has cached claims."""
+    suffix = f"/{cluster}"
+    values = reader.index_values(QUOTA_CLAIM.plural, CLUSTER_INDEX)
+    return [value.partition("/")[0] for value in values if value.endswith(suffix)]
 
 
 def claims_of_cluster(reader: Reader, cluster: str) -> list[Record]:

@@ -4,15 +4,16 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
+from functools import partial
 from typing import Final
 
 from prometheus_client import Metric
 
-from admission.enforcement.gaps import Gap, decode_gaps, encode_gaps, with_gaps
+from admission.enforcement.gaps import Gap, decode_gaps, encode_gaps, union_of_names, with_gaps
 from admission.enforcement.heartbeats import Heartbeat, Progress, Sender
 from admission.interface import FencingToken
-from apis.garden.storage_keys import gaps_key, heartbeats_prefix
-from apis.garden.v1beta1.metering.meteredcluster import HEARTBEAT_COLUMN, METERED_CLUSTER, entries_of
+from apis.garden.storage_keys import RETIRED_HEARTBEATS, gaps_key, heartbeats_prefix
+from apis.garden.v1beta1.metering.meteredcluster import HEARTBEAT_COLUMN, METERED_CLUSTER, entries_of, restriction_of
 from apis.meta import metrics
 from apis.meta.clock import Clock
 from apis.meta.resource import Resource
@@ -28,7 +29,9 @@ from apis.meta.storage.transaction import (
 )
 from apis.meta.storage.transactor import Transactor
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
+from quotaapi.quotaserver.fleet import namespaces_of_cluster
 from storage.interface import Reader
 
 _MIN_INTERVAL: Final = timedelta(seconds=10)
@@ -54,15 +57,19 @@ class HeartbeatStore:
     def __init__(
         self,
         transactor: Transactor,
+        reader: Reader,
         clock: Clock,
         fencing_token: Callable[[], FencingToken] | None = None,
     ) -> None:
         self._transactor = transactor
+        self._reader = reader
         self._clock = clock
         self._fencing_token = fencing_token
 
-    async def renew(self, reported: Mapping[Sender, Progress]) -> None:
-        """Stores a heartbeat for one or more senders of the same cluster, and the gaps that it ends."""
+    async def renew(self, cluster: Object, reported: Mapping[Sender, Progress]) -> None:
+        """Stores a heartbeat for one or more senders of a MeteredCluster, and the gaps that it ends."""
+        uid = text_at(cluster, "status", "clusterUID")
+        restriction = tuple(sorted(restriction_of(cluster, partial(namespaces_of_cluster, self._reader))))
 
         def writes(stored: _Stored) -> Iterator[Write]:
             now = self._clock()
@@ -72,18 +79,30 @@ class HeartbeatStore:
                 record = stored[sender.key].record or retired
                 if record is None and not progress.is_watching:
                     continue  # Metering hasn't begun yet.
-                last = Heartbeat.of_record(record) if record else Heartbeat(sender, now, now)
-                new = last.after(progress, now)
+                if record:
+                    last = Heartbeat.of_record(record)
+                else:
+                    heard = max((former.heard for former in self._before_renaming(sender, uid)), default=now)
+                    last = Heartbeat(sender, now, heard, restriction=restriction)
+                new = last._replace(restriction=restriction, cluster_uid=uid).after(progress, now)
                 if retired:
                     new = new._replace(time=now)  # It wasn't expected to watch until now.
                     yield Delete(sender.retired_key)
                 elif record and _is_repetition(last, new):
                     continue
+                if last.restriction != restriction:  # It may have changed at any time since the last heartbeat.
+                    last = last._replace(restriction=union_of_names(last.restriction, restriction))
                 ended |= set(last.gaps(now)).difference(new.gaps(now))
                 yield Put(sender.key, new.encode())
             yield from _end_gaps(stored, list(ended), now)
 
         await self._update(_keys(*reported), writes)
+
+    def _before_renaming(self, sender: Sender, uid: str) -> list[Heartbeat]:
+        """Returns the retired heartbeats that the cluster with this uid has sent for the same Meter."""
+        retired = map(Heartbeat.of_record, self._reader.cached(RETIRED_HEARTBEATS) or ())
+        own = (last for last in retired if uid and last.cluster_uid == uid)
+        return [last for last in own if last.sender._replace(cluster=sender.cluster) == sender]
 
     async def retire(self, sender: Sender) -> None:
         """Stops expecting heartbeats from a sender, and ends its gaps. If it comes back, its absence becomes a gap."""
@@ -97,12 +116,17 @@ class HeartbeatStore:
 
     async def forget(self, sender: Sender) -> None:
         """Like `retire`, but for a cluster in which nothing runs, so that its absence is no gap."""
+        cached = await self._reader.get(sender.key, resource_version=0)
+        renamed = self._before_renaming(sender, Heartbeat.of_record(cached).cluster_uid) if cached else ()
+        # Otherwise, the next heartbeat would look like the first one under a new name.
+        former_keys = [last.sender.retired_key for last in renamed]
 
         def writes(stored: _Stored) -> Iterator[Write]:
             if record := stored[sender.key].record:
                 yield from self._remove(stored, record)
+                yield from (Delete(key) for key in former_keys if stored[key].record)
 
-        await self._update(_keys(sender), writes)
+        await self._update([*_keys(sender), *former_keys], writes)
 
     def _remove(self, stored: _Stored, record: Record) -> Iterator[Write]:
         now = self._clock()

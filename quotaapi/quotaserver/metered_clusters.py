@@ -78,7 +78,16 @@ class MeteredClusterReader:
         now = self._clock()
         silent = overdue(self._reader.cached(heartbeats_prefix()) or (), now)
         clusters_under = cache(partial(self._clusters_under, cache(self._fleet.charged_namespaces)))
-        return Metering(meters, bool(profiles.records), now, cache(self._ignored), uncounted, silent, clusters_under)
+        return Metering(
+            meters,
+            bool(profiles.records),
+            now,
+            cache(self._ignored),
+            uncounted,
+            silent,
+            clusters_under,
+            self._fleet.names,
+        )
 
     def claim_count(self, cluster: str) -> int:
         return len(claims_of_cluster(self._reader, cluster))

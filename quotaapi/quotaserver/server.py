@@ -231,7 +231,7 @@ def _resource_quotas(server: Server) -> ClusterResourceQuotas | None:
 
 def _subresources(server: Server, sources: ReportSources) -> Mapping[str, Verb]:
     rights = server.serving.access.references
-    heartbeats = HeartbeatStore(server.storage.stack.transactor, server.clock)
+    heartbeats = HeartbeatStore(server.storage.stack.transactor, server.storage.stack.reader, server.clock)
     return {
         **{f"quotas/{rest.subresource.name}": rest.handle_subresource for rest in reports(sources).values()},
         "meteredclusters/heartbeat": partial(heartbeat, heartbeats),

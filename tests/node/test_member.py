@@ -75,6 +75,9 @@ def test_a_member_joins_rotates_its_token_and_leaves(bare_node: Node, shell: She
     until(lambda: mentions(shell("quotaapi doctor --context east").stdout, "quotaapi join east"))
     run(shell, "! quotaapi doctor --context east", commands("join"), commands("refused"))
 
-    run(shell, commands("leave"))
+    run(shell, commands("uninstall"))
     wait_until_removed(bare_node)
+    reported = shell("kubectl --context hub get meteredcluster east -o jsonpath={.status.meters}")
+    assert (reported.returncode, reported.stdout) == (0, "")
+    run(shell, commands("leave"))
     assert shell("kubectl --context hub get quotaclaims -A -o name").stdout.count("\n") == 1

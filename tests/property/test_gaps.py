@@ -75,3 +75,11 @@ def test_the_gap_with_the_most_names_loses_them_first() -> None:
     small = a_gap("a", 0, 5, "x", ["shop"])
 
     assert with_gaps([small], a_gap("a", 9, 5, "x", map(str, range(MAX_NAMES)))) == [small, a_gap("a", 9, 5, "x")]
+
+
+def test_many_gaps_of_the_same_namespaces_never_become_everyones_gap() -> None:
+    names = list(map(str, range(MAX_NAMES // 4)))
+
+    kept = with_gaps([], *(a_gap("a", 100 * number, 5, "x", names) for number in range(8)))
+
+    assert [set(gap.affected_namespaces) for gap in kept] == [set(names)] * 3

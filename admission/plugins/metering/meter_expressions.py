@@ -7,7 +7,7 @@ The plugin also uses the compiled expressions to warn about billing mistakes, su
 Meter doesn't charge, or two Meters that charge the same resource requests.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 
 from admission.attributes import Attributes
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics, meter_for
@@ -42,10 +42,21 @@ class MeterExpressions:
         if found := Program(attributes.obj["spec"]).errors:
             raise errors.invalid(METER.kind, METER.group, attributes.name, found)
         attributes.warnings.extend(unused_prices(attributes.obj))
-        meters = (await self._clusters.metering()).meters
+        metering = await self._clusters.metering()
+        meters = metering.meters
+        attributes.warnings.extend(_unknown_clusters(attributes.obj, metering.clusters))
         attributes.warnings.extend(counted_twice(attributes.obj, [state.metrics for state in meters.values()]))
         if attributes.name == RESOURCE_CLAIMS:
             attributes.warnings.extend(free_gpus(attributes.obj["spec"], meters[PODS].spec if PODS in meters else {}))
+
+
+def _unknown_clusters(meter: Object, clusters: Container[str]) -> Iterator[str]:
+    for index, price in enumerate(list_at(meter, "spec", "prices")):
+        if (name := price.get("cluster")) and name not in clusters:
+            yield (
+                f"spec.prices[{index}].cluster: this price has no effect until a cluster named {name} joins: "
+                "to check the name, run `kubectl get meteredclusters`"
+            )
 
 
 def free_gpus(devices: Object, pods: Object) -> Iterator[str]:

@@ -6,7 +6,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.meter_status import is_emergency, is_silent
-from apis.garden.v1beta1.metering.meteredcluster import entries_of, is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.metering.meteredcluster import entries_of, is_hub, is_retiring, shoot_of_cluster
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_WEBHOOK, Finding, error, skipped, warning
@@ -79,8 +79,8 @@ def _silence(clusters: list[Object]) -> Iterator[Finding]:
 
 
 def _awaits_meter(state: ClusterState, cluster: Object) -> bool:
-    is_hub = text_at(cluster, "status", "clusterUID") == state.cluster_uid
-    return bool(state.meters) and not (entries_of(cluster) or is_hub or shoot_of_cluster(cluster))
+    is_own = is_hub(cluster, state.cluster_uid)
+    return bool(state.meters) and not (entries_of(cluster) or is_own or shoot_of_cluster(cluster))
 
 
 def _orphaned_claims(state: ClusterState) -> Iterator[Finding]:

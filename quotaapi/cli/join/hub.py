@@ -3,12 +3,12 @@
 from collections.abc import Sequence
 from typing import Final
 
-from apis.garden.v1beta1.metering.meteredcluster import is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION, is_hub, is_retiring, shoot_of_cluster
 from apis.garden.v1beta1.register import SHOOT
 from apis.group import GROUP, VERSION
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
-from quotaapi.cli.join.member import LABEL, NAMESPACES, JoinFailed, Member
+from quotaapi.cli.join.member import LABEL, JoinFailed, Member
 from quotaapi.cli.register.objects import path_of
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.objects import find
@@ -32,7 +32,7 @@ async def desired_objects(client: KubeClient, member: Member, namespaces: Sequen
     """
     stored = await find(client, path_of(member.metered_cluster()))
     system = await find(client, "/api/v1/namespaces/kube-system")
-    if stored and text_at(stored, "status", "clusterUID") == text_at(system, "metadata", "uid"):
+    if is_hub(stored, text_at(system, "metadata", "uid")):
         raise JoinFailed(f"{member.name} is the hub's own name: choose another one for the member")
     if is_retiring(stored):
         raise JoinFailed(f"{member.name} is being retired: try again once `kubectl get meteredclusters` omits it")
@@ -51,7 +51,10 @@ async def desired_objects(client: KubeClient, member: Member, namespaces: Sequen
     if missing and namespaces:
         raise JoinFailed(f"--namespaces: create these namespaces on the hub first: {', '.join(missing)}")
     identity = member.identity(allowed, shoot)
-    return [member.metered_cluster(), *(obj for obj in identity if obj["metadata"].get("namespace") not in missing)]
+    return [
+        member.metered_cluster(allowed),
+        *(obj for obj in identity if obj["metadata"].get("namespace") not in missing),
+    ]
 
 
 async def surplus_bindings(client: KubeClient, member: Member, desired: Sequence[Object]) -> list[Object]:
@@ -67,7 +70,7 @@ def _is_for_a_shoot(role: Object) -> bool:
 
 def _earlier_namespaces(roles: Sequence[Object]) -> list[str]:
     for role in roles:
-        if names := text_at(role, "metadata", "annotations", NAMESPACES):
+        if names := text_at(role, "metadata", "annotations", NAMESPACES_ANNOTATION):
             return names.split(",")
     return []
 

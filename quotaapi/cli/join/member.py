@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION, UNRESTRICTED
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
@@ -13,11 +14,6 @@ LABEL: Final = f"quota.{GROUP}/member"
 """The label of a member's account, roles and tokens. Its value is the member's name.
 
 They have no owner reference instead, because restoring an older snapshot of quotaapi's etcd would then revoke them.
-"""
-
-NAMESPACES: Final = f"quota.{GROUP}/namespaces"
-"""The annotation of a member's ClusterRoles that remembers `--namespaces`. The RoleBindings can't, because they are
-deleted with their namespaces.
 """
 
 
@@ -41,9 +37,10 @@ class Member:
         """The query that selects the member's objects in a list."""
         return {"labelSelector": f"{LABEL}={self.name}"}
 
-    def metered_cluster(self) -> Object:
+    def metered_cluster(self, namespaces: Sequence[str] = ()) -> Object:
         """Returns the MeteredCluster without a spec, so that applying it keeps an administrator's settings."""
-        return {"apiVersion": str(GARDEN_V1BETA1), "kind": "MeteredCluster", "metadata": {"name": self.name}}
+        metadata = {"name": self.name, "annotations": {NAMESPACES_ANNOTATION: ",".join(namespaces) or UNRESTRICTED}}
+        return {"apiVersion": str(GARDEN_V1BETA1), "kind": "MeteredCluster", "metadata": metadata}
 
     def identity(self, namespaces: Sequence[str], shoot: tuple[str, str] | None) -> list[Object]:
         """Returns the account with its roles and bindings. See `cluster_roles` for the arguments."""
@@ -54,7 +51,8 @@ class Member:
         for obj in objects:
             obj["metadata"]["labels"] = {LABEL: self.name}
             if namespaces and obj["kind"] == "ClusterRole":
-                obj["metadata"]["annotations"] = {NAMESPACES: ",".join(namespaces)}
+                # This copy is for the next join, because it outlasts the MeteredCluster and the RoleBindings.
+                obj["metadata"]["annotations"] = {NAMESPACES_ANNOTATION: ",".join(namespaces)}
         return objects
 
     def kubeconfig(self, cluster: Object, token: str) -> Object:

@@ -164,7 +164,7 @@ class _HistoryPruning:
 
     async def _remove_gaps_before(self, first_kept: date) -> None:
         context = self._context
-        store = HeartbeatStore(context.transactor, context.clock, context.fencing_token)
+        store = HeartbeatStore(context.transactor, context.reader, context.clock, context.fencing_token)
         for record in context.cached(GAPS):
             await context.run_write(store.prune(record.key, first_kept))
         retired = context.cached(RETIRED_HEARTBEATS)

@@ -57,7 +57,7 @@ def meter_liveness(context: ControllerContext) -> Controller:
 class _Liveness:
     def __init__(self, context: ControllerContext) -> None:
         self._context = context
-        self._store = HeartbeatStore(context.transactor, context.clock, context.fencing_token)
+        self._store = HeartbeatStore(context.transactor, context.reader, context.clock, context.fencing_token)
 
     async def reconcile(self, _key: str) -> Again:
         clusters = [record.object() for record in self._context.cached(resource_prefix(METERED_CLUSTER.plural))]
@@ -91,25 +91,26 @@ class _Liveness:
         conditions = {}
         for entry in entries_of(cluster):
             sender = Sender.of_entry(cluster, entry)
-            condition = await self._check_entry(sender, entry, heartbeats.get(sender), shoot)
+            condition = await self._check_entry(cluster, entry, heartbeats.get(sender), shoot)
             if condition and condition["reason"] != ready_condition(entry).get("reason"):
                 conditions[sender] = condition
         if conditions:
             await self._context.patch(USER, key, partial(_with_conditions, conditions), "status")
 
     async def _check_entry(
-        self, sender: Sender, entry: Object, last: Heartbeat | None, shoot: Record | None
+        self, cluster: Object, entry: Object, last: Heartbeat | None, shoot: Record | None
     ) -> Object | None:
         """Starts or stops expecting an entry's heartbeats. Returns a condition if the meter's own can't be trusted."""
         now = self._context.clock()
         if last is not None and now - last.time < _STOPPED_AFTER:
             return None
+        sender = Sender.of_entry(cluster, entry)
         if shoot is not None and _hibernates(shoot.object()):
             await self._context.run_write(self._store.forget(sender))
             return self._unknown(HIBERNATED, "the Shoot is hibernated, so its meter is not running")
         if last is None:
             if owes_heartbeats(entry, in_shoot=shoot is not None):
-                await self._context.run_write(self._store.renew({sender: Progress()}))
+                await self._context.run_write(self._store.renew(cluster, {sender: Progress()}))
             return None
         if last.is_overdue(now) and not explains_silence(entry):
             return self._unknown(NO_HEARTBEAT, _silence_message(last))

@@ -69,12 +69,18 @@ async def warnings(sources: ReportSources, request: ReportRequest, group_by: str
 
 
 def _unready_since(meter: MeterState, metering: Metering, scope: ReportScope) -> datetime | None:
-    """Returns when a Meter became unready, ignoring refused claims in namespaces that the report doesn't cover."""
+    """Returns when a Meter became unready, ignoring the namespaces and members that the report doesn't cover."""
+    key = ""
     uncounted = [name for name in meter.uncounted if scope.namespace in ("", name)]
     if scope.quota and scope.access is not Access.NAMESPACE:
         key = object_key(QUOTA.plural, *scope.quota.split("/"))
         uncounted = [name for name in uncounted if name in metering.uncounted_by_quota.get(key, ())]
-    return meter.unready_since if uncounted else meter.down_since
+    if uncounted:
+        return meter.unready_since
+    if meter.down and (key or scope.namespace):
+        clusters = metering.able_to_charge(key, [scope.namespace], meter, meter.down.keys())
+        return min((meter.down[cluster] for cluster in clusters), default=None)
+    return meter.down_since
 
 
 def limits_of(quota: QuotaView) -> tuple[QuotaLimit[int], ...]:

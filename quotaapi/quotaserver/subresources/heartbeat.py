@@ -32,11 +32,13 @@ async def heartbeat(store: HeartbeatStore, api: Api, rest: Rest, exchange: Excha
     """Stores a heartbeat, and responds with one that names the Meters for which it counts."""
     representation = accepted(exchange.header("Accept"))
     options = query.update_options(exchange.info.query, exchange.header("User-Agent"))
-    reported = await _read_progress(rest, exchange)
+    sent = await _read_heartbeat(exchange)
+    cluster = (await rest.get("", exchange.info.name)).object()
+    reported = _progress(cluster, sent)
     if not options.dry_run:
         try:
             for start in range(0, len(reported), _METERS_PER_TRANSACTION):
-                await api.mutations.run(store.renew(dict(reported[start : start + _METERS_PER_TRANSACTION])))
+                await api.mutations.run(store.renew(cluster, dict(reported[start : start + _METERS_PER_TRANSACTION])))
         except LOWER_ERRORS as error:
             raise write_error(error, METERED_CLUSTER, "heartbeat", exchange.info.name) from error
     watched = [sender.meter for sender, progress in reported if progress.is_watching]
@@ -44,13 +46,16 @@ async def heartbeat(store: HeartbeatStore, api: Api, rest: Rest, exchange: Excha
     return respond.value(exchange, body, representation)
 
 
-async def _read_progress(rest: Rest, exchange: Exchange) -> list[tuple[Sender, Progress]]:
+async def _read_heartbeat(exchange: Exchange) -> Object:
     name = exchange.info.name
-    body = (await read_object(exchange, KIND)).value
+    body: Object = (await read_object(exchange, KIND)).value
     HEARTBEAT.prune(body)
     if faults := HEARTBEAT.validate(body):
         raise errors.invalid(KIND, METERED_CLUSTER.group, name, faults)
-    cluster = (await rest.get("", name)).object()
+    return body
+
+
+def _progress(cluster: Object, body: Object) -> list[tuple[Sender, Progress]]:
     working = set(body["meters"])
     delays = {delay["meter"]: delay.get("namespaces", ()) for delay in body.get("delays", ())}
     senders = (Sender.of_entry(cluster, entry) for entry in entries_of(cluster))

@@ -94,9 +94,13 @@ def test_a_member_joins_shares_a_quota_and_leaves(reader: Reader) -> None:
     assert mentions(east.install("meter: {replicas: 3}").stderr, "--reset-then-reuse-values")
     assert mentions(east.install("meter: {cluster: west}", "--reuse-values").stderr, "west", "east", "--kube-context")
 
-    east.meters[0].stop()
-    reader.follow("leave")
+    assert mentions(reader.attempt("quotaapi ui --context=east").stderr, east.hub_url, "--context")
+
+    reader.follow("uninstall")
+    assert east.meters[0].stop() == 0
     assert reader.charges() == {}
+    assert "meters" not in reader.hub.get("meteredcluster/east")["status"]
+    reader.follow("leave")
     assert b"east" not in reader.hub.kubectl("get", "serviceaccounts,clusterroles", "-n", "quotaapi").stdout
 
 
@@ -132,3 +136,8 @@ def test_a_member_from_git_says_why_it_is_cut_off_and_recovers(reader: Reader) -
 
     reader.follow("warn")
     reader.until_told("Warning", "exceeded quota")
+
+    east.partition()
+    reader.follow("uninstall")
+    assert meter.stop() == 1
+    assert reader.charges() == {"second": "maps"}

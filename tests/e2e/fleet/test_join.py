@@ -7,13 +7,17 @@ from pathlib import Path
 import pytest
 import yaml
 
+from apis.garden.v1beta1.metering.meter_status import is_ready
+from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION
+from apis.meta.encoding.codec import encode
 from quotaapi.cli.join.member import LABEL
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.fleet import Fleet
 from tests.helpers.kubernetes.people import wait_allowed
 from tests.helpers.objects.builders import a_core, a_meter, a_metered_claim, a_metered_cluster
-from tests.helpers.server.chart import run
+from tests.helpers.server.chart import rendered, run
+from tests.helpers.server.python_process import python
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -38,6 +42,21 @@ def test_only_the_flag_changes_the_namespaces_that_a_member_may_charge(fleet: Fl
     fleet.hub.kubectl("delete", "namespace", "north-a", "--wait=false")
     assert charged_namespaces(fleet) == set()
     assert charged_namespaces(fleet, "--namespaces=*") == {"*"}
+
+
+def test_a_member_cannot_lift_its_restriction_or_become_the_hub(fleet: Fleet, tmp_path: Path) -> None:
+    hub = fleet.hub
+    fleet.remove_later("west")
+    token = tmp_path / "west"
+    token.write_text(fleet.run_join("west", "--namespaces=default", "--output=kubeconfig").stdout)
+    wait_allowed(hub, token, "get", "meteredclusters/west")
+    uid = hub.get("namespace/kube-system")["metadata"]["uid"]
+    lie = encode({"metadata": {"annotations": None}, "status": {"clusterUID": uid}}).decode()
+
+    hub.kubectl("patch", "meteredclusters/west", "--subresource=status", "--type=merge", "-p", lie, config=token)
+
+    assert hub.get("meteredclusters/west")["metadata"]["annotations"][NAMESPACES_ANNOTATION] == "default"
+    assert fleet.run_join("west").returncode == 0
 
 
 def test_old_tokens_are_revoked_only_after_the_newest_was_used(fleet: Fleet, tmp_path: Path) -> None:
@@ -90,3 +109,25 @@ def test_doctors_command_releases_the_claims_of_a_cluster_without_an_object(envi
 
     assert done.returncode == 0, done.stderr
     assert hub.get("quotaclaims", "--namespace=default")["items"] == []
+
+
+@pytest.mark.exhaustive
+@pytest.mark.usefixtures("metering")
+def test_a_hub_without_a_meter_serves_its_member(fleet: Fleet, request: pytest.FixtureRequest) -> None:
+    hub = fleet.hub
+    objects = dict(rendered({"meter": {"enabled": False}}, only="built-in-meters.yaml"))
+    pod = objects.pop(("Job", "quotaapi-install-meters"))["spec"]["template"]["spec"]
+    hub.apply(*objects.values())
+    request.addfinalizer(lambda: hub.kubectl("delete", "-n", "quotaapi", *map("/".join, objects)))
+    token = hub.kubectl("create", "token", pod["serviceAccountName"], "-n", "quotaapi").stdout.decode()
+    account = hub.kubeconfig("install-meters", token=token.strip())
+    wait_allowed(hub, account, "patch", "meters/pods")
+
+    job = python.run("-m", "quotaapi", *pod["containers"][0]["args"], f"--kubeconfig={account}")
+
+    assert job.returncode == 0, job.stderr
+    assert hub.get("meteredclusters")["items"] == []
+    fleet.join("east")
+    hub.wait(lambda: all(is_ready(meter["status"]) for meter in hub.get("meters")["items"]))
+    diagnosis = python.run("-m", "quotaapi", "doctor", f"--kubeconfig={hub.admin}")
+    assert diagnosis.returncode == 0, diagnosis.stdout

@@ -11,7 +11,7 @@ from apis.meta.types.quantity import nanos_of
 from tests.helpers.clients.api import Answer, Api, Object
 from tests.helpers.facts import mentions
 from tests.helpers.meter.metered_cluster import MeteredCluster
-from tests.helpers.objects.builders import a_core, a_meter, a_pod
+from tests.helpers.objects.builders import a_core, a_meter, a_metered_cluster, a_pod
 from tests.helpers.waiting import until
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
@@ -208,6 +208,7 @@ async def test_invalid_gpu_weights_are_refused(api: Api, name: str, weights: Obj
         ([CPU | {"metric": "services"}], ["Meter services"]),
         ([CPU | {"metric": "cpu"}], ["cpu", "requests.cpu"]),
         ([CPU | {"metric": "nvidia.com/gpu"}], ["nvidia.com/gpu", "requests.nvidia.com/gpu"]),
+        ([CPU | {"cluster": "esat"}, CPU], ["spec.prices[0].cluster", "esat"]),
         ([CPU | {"metric": "gpu"}], ["gpu", "requests.nvidia.com/gpu"]),
     ],
 )
@@ -273,7 +274,9 @@ async def test_a_meter_uses_the_prices_of_its_own_cluster(metered: MeteredCluste
 
 async def test_a_clusters_price_is_checked_like_a_nodes_price(api: Api) -> None:
     east = CPU | {"cluster": "east"}
-    await api.have(a_meter(prices=[CPU], namespaceSelector={"matchLabels": {"metered": "true"}}))
+    await api.have(
+        a_metered_cluster("east"), a_meter(prices=[CPU], namespaceSelector={"matchLabels": {"metered": "true"}})
+    )
 
     async def change(*prices: Object) -> Answer:
         return await api.request("PATCH", "meters/pods", {"spec": {"prices": list(prices)}}, headers=MERGE)

@@ -1,7 +1,7 @@
 """Collects what the MeteredClusters report about a Meter, and sums it up in the Meter's status."""
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence, Set
 from typing import NamedTuple
 
 from apis.garden.v1beta1.metering.meter import WARN
@@ -20,13 +20,22 @@ from apis.garden.v1beta1.metering.meter_status import (
     message_of,
     ready_condition,
 )
-from apis.garden.v1beta1.metering.meteredcluster import entries_of, is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.metering.meteredcluster import (
+    entries_of,
+    is_hub,
+    is_retiring,
+    restriction_of,
+    shoot_of_cluster,
+)
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 
 class ClusterReport(NamedTuple):
-    """One cluster's entry for a Meter. `only_warns` is true while the cluster's `spec.action` weakens the Meter."""
+    """One cluster's entry for a Meter. `only_warns` is true while the cluster's `spec.action` weakens the Meter.
+
+    `restriction` has the namespaces that the cluster can affect, and is empty if it can affect all of them.
+    """
 
     cluster: str
     entry: Object
@@ -34,12 +43,22 @@ class ClusterReport(NamedTuple):
     is_shoot: bool = False
     only_warns: bool = False
     namespaces: Sequence[Object] = ()
+    restriction: Set[str] = frozenset()
+
+    def speaks_for(self, namespace: str) -> bool:
+        return not self.restriction or namespace in self.restriction
 
 
-def reports_for(meter: ReadOnlyObject, clusters: Iterable[Object], hub_uid: str = "") -> list[ClusterReport]:
+def reports_for(
+    meter: ReadOnlyObject,
+    clusters: Iterable[Object],
+    hub_uid: str = "",
+    charged: Callable[[str], Iterable[str]] = lambda _cluster: (),
+) -> list[ClusterReport]:
     """Returns a report for each of the MeteredClusters in which a meter is installed.
 
     `hub_uid` is the uid of kube-system in the cluster that runs the servers. Without it, no cluster is the hub.
+    `charged` returns the namespaces in which a cluster has claims.
     """
     reports = []
     for cluster in clusters:
@@ -48,10 +67,11 @@ def reports_for(meter: ReadOnlyObject, clusters: Iterable[Object], hub_uid: str 
             report = ClusterReport(
                 cluster["metadata"]["name"],
                 entry,
-                is_hub=bool(hub_uid) and text_at(cluster, "status", "clusterUID") == hub_uid,
+                is_hub=is_hub(cluster, hub_uid),
                 is_shoot=shoot_of_cluster(cluster) is not None,
                 only_warns=cluster["spec"]["action"] == WARN or ready_condition(entry).get("reason") == ONLY_WARNS,
                 namespaces=list_at(cluster, "status", "namespaces"),
+                restriction=restriction_of(cluster, charged),
             )
             reports.append(report)
     return reports
@@ -82,8 +102,12 @@ def excluded_namespaces(reports: Iterable[ClusterReport]) -> frozenset[str]:
 
     Shoot clusters don't count, because their namespaces have nothing to do with the selectors of quotas.
     """
-    entries = (report.entry for report in reports if not report.is_shoot)
-    return frozenset(name for entry in entries for name in list_at(entry, "excludedNamespaces"))
+    return frozenset(
+        name
+        for report in reports
+        for name in list_at(report.entry, "excludedNamespaces")
+        if not report.is_shoot and report.speaks_for(name)
+    )
 
 
 def uncontrolled_devices(meters: Iterable[ReadOnlyObject], clusters: Sequence[Object]) -> dict[str, list[str]]:

@@ -6,9 +6,13 @@ its own, RBAC can limit a meter to its cluster by name, and nothing that it writ
 The server derives the `Ready` condition from `status.meters` on every write. It also adds a finalizer, so that a
 deleted cluster's claims are released even if the leader changes halfway. The absence of an object never releases
 anything, because a restore can bring back the claims first.
+
+A member that is *restricted* to some namespaces must not cast doubt on the quotas and bills of others. RBAC can't list
+those namespaces, and a silent member sends no request to authorize, so `quotaapi join` copies them into an annotation.
+The annotation never refuses anything. If it is out of date, the member's claims show where else it may charge.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from apis.garden.v1beta1.metering.member_namespaces import MEMBER_NAMESPACES
@@ -43,6 +47,11 @@ CHARGE: Final = "charge"
 
 CHARGE_TO: Final = f"quota.{GROUP}/charge-to"
 """The label of a member's namespace that names the hub's namespace to charge."""
+
+NAMESPACES_ANNOTATION: Final = f"quota.{GROUP}/namespaces"
+"""Marks a member, and has the namespaces that it may charge, separated by commas, or else `UNRESTRICTED`."""
+
+UNRESTRICTED: Final = "*"
 
 RETIREMENT_FINALIZER: Final = f"quota.{GROUP}/release-claims"
 
@@ -125,6 +134,26 @@ def shoot_of_cluster(cluster: object) -> tuple[str, str] | None:
     """Returns the namespace and name of a MeteredCluster's Shoot, or None if it has none."""
     ref = at(cluster, "spec", "shootRef")
     return None if ref is None else (text_at(ref, "namespace"), text_at(ref, "name"))
+
+
+def is_hub(cluster: object, hub_uid: str) -> bool:
+    """Reports whether a MeteredCluster is the hub's, given the uid of the hub's kube-system.
+
+    A member can report that uid too, but it can't remove its annotation.
+    """
+    is_member = bool(text_at(cluster, "metadata", "annotations", NAMESPACES_ANNOTATION))
+    return bool(hub_uid) and not is_member and text_at(cluster, "status", "clusterUID") == hub_uid
+
+
+def restriction_of(cluster: object, charged: Callable[[str], Iterable[str]]) -> frozenset[str]:
+    """Returns the namespaces that a restricted member can affect, or an empty set if the cluster isn't restricted.
+
+    `charged` takes a cluster's name, and returns the namespaces in which it has claims.
+    """
+    listed = text_at(cluster, "metadata", "annotations", NAMESPACES_ANNOTATION).replace(",", " ").split()
+    if not listed or UNRESTRICTED in listed or shoot_of_cluster(cluster):
+        return frozenset()
+    return frozenset(listed).union(charged(text_at(cluster, "metadata", "name")))
 
 
 def is_retiring(cluster: object) -> bool:

@@ -28,7 +28,7 @@ def a_hub_with(identity: Sequence[Object]) -> Mock:
 async def test_a_member_keeps_its_namespaces() -> None:
     identity = EAST.identity(["maps"], None)
 
-    assert await desired_objects(a_hub_with(identity), EAST, None) == [EAST.metered_cluster(), *identity]
+    assert await desired_objects(a_hub_with(identity), EAST, None) == [EAST.metered_cluster(["maps"]), *identity]
 
 
 async def test_a_shoot_does_not_become_an_ordinary_member() -> None:

@@ -12,7 +12,7 @@ import pytest_asyncio
 from admission.enforcement.condition import judge
 from admission.enforcement.heartbeats import Progress, Sender
 from admission.quota.history.spending_history import KEPT_DAYS
-from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS
+from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS, object_key
 from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
@@ -59,8 +59,13 @@ async def report(world: World, cluster: str = "east", reason: str = "Charged", *
     )
 
 
+def store_of(world: World) -> HeartbeatStore:
+    return HeartbeatStore(world.leader().transactor, world.registry.reader, lambda: world.now)
+
+
 async def beat(world: World, sender: Sender = EAST, progress: Progress = UP_TO_DATE) -> None:
-    await HeartbeatStore(world.leader().transactor, lambda: world.now).renew({sender: progress})
+    cluster = world.registry.backend.records[object_key("meteredclusters", "", sender.cluster)].object()
+    await store_of(world).renew(cluster, {sender: progress})
 
 
 async def run(world: World, seconds: int, *senders: Sender, progress: Progress = UP_TO_DATE) -> None:
@@ -243,7 +248,7 @@ async def test_a_shoot_with_a_refused_claim_keeps_its_explanation_and_has_a_gap(
     world: World, with_shoot, has_sent_heartbeats: bool
 ) -> None:
     if not has_sent_heartbeats:
-        await HeartbeatStore(world.leader().transactor, lambda: world.now).forget(SHOOT)
+        await store_of(world).forget(SHOOT)
     await report(world, "dev", "NotCharged")
     for _ in range(8):
         await run(world, 15, EAST)
@@ -258,7 +263,7 @@ async def test_a_shoot_with_a_refused_claim_keeps_its_explanation_and_has_a_gap(
 async def test_a_shoot_that_was_never_ready_owes_heartbeats_if_it_can_watch(
     world: World, with_shoot, reason: str, gap_count: int
 ) -> None:
-    await HeartbeatStore(world.leader().transactor, lambda: world.now).forget(SHOOT)
+    await store_of(world).forget(SHOOT)
     await report(world, "dev", reason)
     await run(world, 120, EAST)
 

@@ -8,9 +8,9 @@ from admission.enforcement.metering import Metering
 from apis.garden.storage_keys import object_key
 from apis.meta.errors import StatusError
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
-from tests.helpers.fakes.meter_states import a_meter_state
+from tests.helpers.fakes.meter_states import a_member, a_meter_state, state_in
 from tests.helpers.in_process.world import World, costs
-from tests.helpers.objects.builders import a_claim, a_meter
+from tests.helpers.objects.builders import a_claim, a_meter, an_entry
 from tests.helpers.objects.departments import RESEARCH
 
 
@@ -32,10 +32,22 @@ async def test_a_meter_that_is_out_of_order_gets_a_warning_from_its_first_day(wo
     assert (await world.bill("to=2026-01-28"))["warnings"] == []
 
 
-async def test_a_refused_claim_only_warns_in_the_reports_that_should_count_it(world: World) -> None:
-    meter = a_meter_state(reason="NotCharged", uncountedNamespaces=[{"name": "shop"}])
+@pytest.mark.parametrize(
+    "meter",
+    [
+        pytest.param(a_meter_state(reason="NotCharged", uncountedNamespaces=[{"name": "shop"}]), id="a refused claim"),
+        pytest.param(state_in(a_member("shop", meters=[an_entry("NotWatching")])), id="a restricted member"),
+    ],
+)
+async def test_trouble_in_one_namespace_only_warns_in_the_reports_that_cover_it(world: World, meter) -> None:
     quotas = {object_key("quotas", "platform", "sales"): {"shop"}}
-    metering = Metering({"pods": meter}, has_profiles=False, now=world.now, uncounted_by_quota=quotas)
+    metering = Metering(
+        {"pods": meter},
+        has_profiles=False,
+        now=world.now,
+        uncounted_by_quota=quotas,
+        clusters_under=lambda quota, _namespace: {"west"} if quota in quotas else set(),
+    )
     scopes = [
         {},
         {"within": "shop"},
