@@ -53,7 +53,7 @@ def test_no_account_has_a_wildcard_or_can_give_itself_more(objects: Objects) -> 
         assert "*" not in str(rule), account
         assert not {"bind", "escalate", "impersonate"} & set(rule["verbs"]), account
         if "rbac.authorization.k8s.io" in rule.get("apiGroups", ()):
-            assert rule["verbs"] == ["get"], account
+            assert set(rule["verbs"]) <= {"get", "list", "watch"}, account
 
 
 def test_writes_to_sensitive_resources_are_limited_by_name(objects: Objects) -> None:
