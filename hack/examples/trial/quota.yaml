@@ -4,6 +4,7 @@ metadata: {namespace: garden-trial, name: trial}
 spec:
   scope: secret    # one limit for the whole cloud account
   metrics: {cpu: "10"}
+  clusterLifetimeDays: 14
 ---
 apiVersion: garden.sapcloud.io/v1beta1
 kind: CrossSecretBinding

@@ -6,8 +6,9 @@ import shlex
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from configparser import ConfigParser
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -42,11 +43,15 @@ def demo(kubectl_minor: int, clone: Path) -> Iterator[Demo]:
 
 
 def in_second_shell(command: str, demo: Demo, clone: Path) -> str:
-    """Returns what a terminal shows, without colours, after the lines that the demo says to paste."""
-    exports = re.findall(r"export .*", demo.output)
+    """Runs a command after the lines that the demo says to paste."""
+    return in_shell([*re.findall(r"export .*", demo.output), command], clone)
+
+
+def in_shell(commands: list[str], clone: Path) -> str:
+    """Returns what a terminal shows, without colours."""
     terminal = {"TTY_COMPATIBLE": "1", "TERM": "xterm", "COLUMNS": "120"}
     done = subprocess.run(
-        ["bash", "-c", "\n".join([*exports, command])],
+        ["bash", "-c", "\n".join(commands)],
         cwd=clone,
         env={**os.environ, **terminal, "HOME": str(clone)},
         stdout=subprocess.PIPE,
@@ -58,10 +63,10 @@ def in_second_shell(command: str, demo: Demo, clone: Path) -> str:
     return re.sub(r"\x1b\[[0-9;]*m", "", done.stdout)
 
 
-def assert_prints(step: str, demo: Demo, clone: Path) -> None:
+def assert_prints(step: str, run: Callable[[str], str]) -> None:
     """Runs the command that `step` begins with, and compares its output with the remaining lines."""
     command, _, shown = step.replace("\\\n", "").partition("\n")
-    printed = in_second_shell(command, demo, clone)
+    printed = run(command)
     assert "Warning:" not in printed
     assert re.fullmatch(re.escape(shown.rstrip()).replace("…", "(?s:.*)"), printed.rstrip()), printed
 
@@ -70,31 +75,44 @@ def test_the_first_session_prints_what_the_readme_shows(demo: Demo, clone: Path)
     steps = example("README.md", "first-session").split("$ ")[1:]
     assert steps
     for step in steps:
-        assert_prints(step, demo, clone)
+        assert_prints(step, lambda command: in_second_shell(command, demo, clone))
 
     stored = in_second_shell("kubectl get squota vision -n research -o json", demo, clone)
     spec = decode_yaml(example("README.md", "team-quota").encode()).value
     assert spec.items() <= decode_json(stored.encode()).value["spec"].items()
 
 
+@contextmanager
+def running(script: str, clone: Path) -> Iterator[str]:
+    """Runs a server in the clone, and yields the first line that it prints."""
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    with subprocess.Popen(
+        ["bash", "-c", script], cwd=clone, env=environment, stdout=subprocess.PIPE, text=True
+    ) as process:
+        try:
+            assert process.stdout is not None
+            yield process.stdout.readline()
+        finally:
+            process.terminate()
+            process.wait(timeout=60)
+
+
 @pytest.mark.skipif(not shutil.which("curl"), reason="there is no curl")
-def test_a_quota_and_a_binding_refuse_a_shoot_from_curl(demo: Demo, clone: Path) -> None:
+@pytest.mark.usefixtures("kubectl_minor")
+def test_a_quota_and_a_binding_survive_a_restart_and_refuse_a_shoot_from_curl(clone: Path) -> None:
     manifest = (ROOT / "hack/examples/trial/quota.yaml").read_text()
     assert example("README.md", "trial-quota") == manifest
-    create, start_proxy, curl = example("README.md", "refused-shoot").split("$ ")[1:]
-    command, _, greeting = start_proxy.partition(" &\n")
-    arguments = [*command.split(), "--port=0", f"--kubeconfig={demo.kubeconfig}"]
+    export, create, start_proxy, curl = example("README.md", "refused-shoot").split("$ ")[1:]
+    proxy, _, greeting = start_proxy.partition(" &\n")
+    serve = "exec hack/serve --secure-port=0"
 
-    with subprocess.Popen(arguments, stdout=subprocess.PIPE, text=True) as proxy:
-        try:
-            assert_prints(create, demo, clone)
-            assert proxy.stdout is not None
-            address = proxy.stdout.readline().split()[-1]
-            assert_prints(curl.replace(greeting.split()[-1], address), demo, clone)
-        finally:
-            proxy.terminate()
-            # The other tests share this demo, and a CloudProfile changes what the plugin prints.
-            in_second_shell(create.splitlines()[0].replace("create", "delete"), demo, clone)
+    def run(command: str) -> str:
+        return in_shell([export, command], clone)
+
+    with running(serve, clone):
+        assert_prints(create, run)
+    with running(serve, clone), running(f"{export}exec {proxy} --port=0", clone) as printed:
+        assert_prints(curl.replace(greeting.split()[-1], printed.split()[-1]), run)
 
 
 @pytest.mark.slow
