@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Any, Protocol
 
+from apis.meta.columns import AGE
 from apis.meta.resource import Column, Resource
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
@@ -82,12 +83,19 @@ def table_row(resource: Resource, row: Row, *, now: datetime, include: IncludeOb
 
 
 def cells(resource: Resource, obj: Object, header: Any, *, now: datetime) -> list[Any]:
-    """Returns the cell values for an object's table row. An empty cell is None."""
+    """Returns the cell values for an object's table row. An empty cell is None.
+
+    A finalizer can delay the deletion of any object. If none of the default columns shows that, it is added to the age.
+    """
     found = [obj["metadata"].get("name", "")]
     for column in resource.columns:
         value = column.cell(obj, header)
         as_of = age if column.type == "date" else column.as_of
         found.append(value if as_of is None else as_of(value, now))
+    if "deletionTimestamp" in obj["metadata"] and resource.columns:
+        shown = [cell for column, cell in zip(resource.columns, found[1:], strict=True) if not column.priority]
+        if "Terminating" not in shown and resource.columns[-1].name == AGE.name:
+            found[-1] += " (Terminating)"
     return found
 
 
