@@ -52,7 +52,9 @@ from apis.garden.v1beta1.common.fields import (
     CANNOT_EVICT,
     METER_ONLY_WARNS,
     NO_LIMITS,
+    NO_METER_NEEDED,
     QUOTA_ONLY_WARNS,
+    WARN_MESSAGE,
     Action,
     action_of,
     some_names,
@@ -101,7 +103,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     if uncharged:
         users = "Shoots and QuotaClaims" if metering.has_profiles else "QuotaClaims"
         said.append(f"only {users} are known to count against {some_names(uncharged)}")
-    reason = found[0].reason if found else METERED if meters else "NoMeterNeeded"
+    reason = found[0].reason if found else METERED if meters else NO_METER_NEEDED
     return Verdict("True", reason, "; ".join(said))
 
 
@@ -175,5 +177,4 @@ def _eviction_problems(
 
 def _action_problems(quota: Object) -> Iterator[Verdict]:
     if action_of(quota) is Action.WARN:
-        message = "the quota only warns: to refuse API requests that exceed it, set its spec.action to Deny"
-        yield Verdict("False", QUOTA_ONLY_WARNS, message)
+        yield Verdict("False", QUOTA_ONLY_WARNS, WARN_MESSAGE)

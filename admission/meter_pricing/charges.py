@@ -9,6 +9,7 @@ from admission.meter_pricing.functions import nanos_of_amount, product
 from admission.policy.cel.datatypes import type_name
 from admission.policy.cel.evaluation import Frame
 from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.common.fields import metric_hint
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.metering.quotaclaim import COUNTED_BY_THE_SERVER
 from apis.meta.types.quantity import NANOS, text_of
@@ -73,10 +74,9 @@ def name_problem(name: Any) -> str:
     if it may.
     """
     if type(name) is not str or canonical_metric(name) is None:
-        return (
-            f"{name!r:.140} is not a metric: use a built-in name such as requests.cpu, or a "
-            "domain-qualified name such as example.com/instances"
-        )
+        hint = metric_hint(name) if type(name) is str else ""
+        advice = "use a built-in name such as requests.cpu, or a domain-qualified name such as example.com/instances"
+        return f"{name!r:.140} is not a metric: {hint or advice}"
     if name in COUNTED_BY_THE_SERVER:
         return f"only the server counts {name}: limit count/<resource>.<group> instead"
     return ""

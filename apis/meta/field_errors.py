@@ -91,15 +91,19 @@ def type_invalid(path: str, value: object, detail: str) -> FieldError:
 
 def not_supported(path: str, value: object, allowed: Iterable[str]) -> FieldError:
     """Returns an error for a value that isn't in `allowed`. The message lists the allowed values in order."""
+    message = _join(f"Unsupported value: {show(value)}", supported_values(allowed))
+    return FieldError(ErrorType.NOT_SUPPORTED, path, message)
+
+
+def supported_values(allowed: Iterable[object]) -> str:
+    """Formats the values of an enum for an error message. Returns an empty string if there are none."""
     listed = ""
     for item in allowed:
         if len(listed) > MAX_SHOWN:
             listed += ", ..."
             break
         listed += f", {show(item)}" if listed else show(item)
-    detail = f"supported values: {listed}" if listed else ""
-    message = _join(f"Unsupported value: {show(value)}", detail)
-    return FieldError(ErrorType.NOT_SUPPORTED, path, message)
+    return f"supported values: {listed}" if listed else ""
 
 
 def duplicate(path: str, value: object) -> FieldError:

@@ -124,7 +124,7 @@ def _price_problems(applied: Object, stored: Object | None) -> list[str]:
     # Without its metadata, because `_install` removes an earlier confirmation.
     old = {"spec": stored["spec"]} if stored else None
     if unknown := METER.schema.prune(meter):
-        return [f"{path}: unknown field" for path in unknown]
+        return [METER.schema.unknown_field(path) for path in unknown]
     METER.schema.default(meter)
     if errors := [*METER.schema.validate(meter), *METER.rules(meter, old)]:
         return [str(error) for error in errors]

@@ -16,7 +16,7 @@ Short names are compared more strictly, because many similar names have their ow
 """
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 from typing import Any, Final
 
@@ -91,6 +91,12 @@ def meaning(aliases: Mapping[str, tuple[str, ...]]) -> Meant:
         return None
 
     return lambda name: meant(name) if len(name) <= _LONGEST else None
+
+
+def suggestion(name: str, declared: Iterable[str]) -> str:
+    """Returns ` (did you mean "x"?)` if the unknown field `name` resembles a declared one, or an empty string."""
+    field = meaning(dict.fromkeys(declared, ()))(name)
+    return "" if field is None else f' (did you mean "{field}"?)'
 
 
 def _letters(name: str) -> str:

@@ -172,7 +172,20 @@ def _check_boolean(value: Any, parent: str, step: str, errors: list[FieldError])
         errors.append(wrong_type(parent + step, value, "boolean"))
 
 
-_QUANTITY_ADVICE = "write an amount such as 1000, 2.49 or 64Gi, without commas, a currency or a unit of time"
+_SIZE = re.compile(r"([0-9]{1,20}(?:\.[0-9]{1,9})?) ?([KMGTP])(i?)B?", re.IGNORECASE | re.ASCII)
+
+
+def _quantity_advice(text: str) -> str:
+    """Says how to correct an invalid quantity. apimachinery's message only quotes a regular expression."""
+    size = _SIZE.fullmatch(text)
+    if size is None or text.endswith("m"):
+        return "must be a quantity such as 1000, 2.49, 500m or 64Gi, without spaces, commas, a currency or a time unit"
+    number = size[1]
+    prefix = size[2].upper()
+    binary = f'"{number}{prefix}i"'
+    decimal = f'"{number}{prefix.replace("K", "k")}"'
+    choice = binary if size[3] else f"{binary} (powers of 1024) or {decimal} (powers of 1000)"
+    return f"must be a quantity: did you mean {choice}?"
 
 
 def _check_quantity(node: QuantityText) -> Check:
@@ -190,8 +203,7 @@ def _check_quantity(node: QuantityText) -> Check:
         try:
             nanos = quantity.nanos_of(text)
         except ValueError:
-            detail = f"{quantity.BAD_FORMAT}: {_QUANTITY_ADVICE}"
-            errors.append(field_errors.invalid(parent + step, value, detail))
+            errors.append(field_errors.invalid(parent + step, value, _quantity_advice(text)))
             return
         if minimum is not None and nanos < minimum:
             detail = f"must be greater than or equal to {node.minimum}"

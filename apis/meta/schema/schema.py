@@ -15,13 +15,14 @@ is no default, the outcome depends on where the null is. In an object with decla
 a list or map, it is kept, and validation rejects it.
 """
 
+import re
 from collections.abc import Callable
 from typing import Any
 
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.defaulting import Defaulter, default_struct
-from apis.meta.schema.near_misses import Finder, NearMiss, by_case, by_resemblance, compile_finder
+from apis.meta.schema.near_misses import Finder, NearMiss, by_case, by_resemblance, compile_finder, suggestion
 from apis.meta.schema.pruning import Pruner, prune_struct
 from apis.meta.schema.structural import ABSENT, ListOf, MapOf, SchemaNode, String, Struct
 from apis.meta.schema.validation import compile_check
@@ -31,6 +32,7 @@ _Comparer = Callable[[Any, Any, str, list[FieldError]], None]
 
 _TYPE_META = {"apiVersion": String(), "kind": String()}
 _METADATA = frozenset({"metadata"})
+_SUBSCRIPT = re.compile(r"\[[^][]*\]")
 
 
 class Schema:
@@ -68,6 +70,21 @@ class Schema:
         dropped: list[str] = []
         self._prune(obj, "", dropped)
         return dropped
+
+    def unknown_field(self, path: str) -> str:
+        """Returns the message about a path from `prune`. It names the field that was probably meant, if any."""
+        *parents, name = _SUBSCRIPT.sub("", path).split(".")
+        node: SchemaNode | None = self.declaration
+        for parent in parents:
+            node = node.fields.get(parent) if isinstance(node, Struct) else None
+            while isinstance(node, ListOf | MapOf):
+                node = node.items if isinstance(node, ListOf) else node.values
+        declared = list(node.fields) if isinstance(node, Struct) else []
+        if not parents:
+            declared += [*_TYPE_META, *_METADATA]
+        # A key with a dot, such as "spec.scope", looks like the path of a declared field.
+        hint = "" if name in declared else suggestion(name, declared)
+        return f'unknown field "{path}"{hint}'
 
     def near_misses(self, obj: Any) -> list[NearMiss]:
         """Returns the preserved unknown fields that look like misspellings of a declared field, sorted by

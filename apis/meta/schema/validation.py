@@ -15,7 +15,7 @@ from apis.meta import field_errors
 from apis.meta.field_errors import MAX_ERRORS, FieldError
 from apis.meta.schema.near_misses import Meant, meaning
 from apis.meta.schema.scalar_validation import Check, scalar_check, wrong_type
-from apis.meta.schema.structural import ListOf, ListType, MapOf, SchemaNode, Struct
+from apis.meta.schema.structural import ListOf, ListType, MapOf, SchemaNode, String, Struct
 
 
 def compile_check(node: SchemaNode, *, root: bool = False) -> Check:
@@ -52,7 +52,7 @@ def _check_struct(node: Struct, *, root: bool) -> Check:
             if name in value:
                 child(value[name], path, child_step, errors)
             elif name in required:
-                why = _resembling_field(name, value, meant)
+                why = _resembling_field(name, value, meant) or _supported_values(node.fields[name])
                 errors.append(field_errors.required(f"{path}{child_step}", why))
 
     return check
@@ -65,6 +65,10 @@ def _resembling_field(name: str, value: Mapping[str, Any], meant: Meant | None) 
     """
     other = next((key for key in value if meant is not None and meant(key) == name), None)
     return "" if other is None else f"{other} is an unknown field, use {name} instead"
+
+
+def _supported_values(node: SchemaNode) -> str:
+    return field_errors.supported_values(sorted(node.enum)) if isinstance(node, String) else ""
 
 
 def _check_map(node: MapOf) -> Check:

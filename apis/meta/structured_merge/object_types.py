@@ -6,6 +6,7 @@ from typing import Any, Final
 from apis.meta.encoding import codec
 from apis.meta.field_errors import MAX_ERRORS
 from apis.meta.go_format import go_value
+from apis.meta.schema.near_misses import suggestion
 from apis.meta.structured_merge.field_set import LEAF, FieldSet, as_member, is_member
 from apis.meta.structured_merge.merge_types import Errors, LeafType, MergeType, same
 
@@ -170,7 +171,7 @@ class ObjectType:
                 break
             if child is None:
                 # Only the first undeclared field is reported, because Go also stops here.
-                errors.append(f"{path}.{name}: field not declared in schema")
+                errors.append(f"{path}.{name}: field not declared in schema{suggestion(name, self._declared)}")
                 break
             value[name] = child.validate(value[name], f"{path}.{name}", errors)
         return value

@@ -34,7 +34,7 @@ _UNITS: dict[str, tuple[int, Format]] = {
 _QUANTITY = re.compile(r"([+-]?)([0-9]*+)(\.?)([0-9]*+)([eEinumkKMGTP]*[+-]?[0-9]*)")
 _EXPONENT = re.compile(r"[eE]([+-]?[0-9]+)")
 
-BAD_FORMAT = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
+_BAD_FORMAT = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'"
 _BAD_SUFFIX = "unable to parse quantity's suffix"
 
 
@@ -60,7 +60,7 @@ def _parse(text: str) -> tuple[int, Format]:
         raise ValueError(f"quantities must be no more than {MAX_LENGTH} characters")
     match = _QUANTITY.fullmatch(text)
     if match is None or not text:
-        raise ValueError(BAD_FORMAT)
+        raise ValueError(_BAD_FORMAT)
     sign, whole, point, fraction, suffix = match.groups()
     if suffix and not (whole or point):
         raise ValueError(_BAD_SUFFIX)

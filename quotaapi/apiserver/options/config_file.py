@@ -37,6 +37,6 @@ def read_config_file(path: Path, kind: str, api_versions: Collection[str], schem
 
 def schema_faults(obj: Object, schema: Schema) -> list[str]:
     """Fills in the object's defaults, and returns a message for each unknown or invalid field."""
-    unknown = [f'unknown field "{field}"' for field in schema.prune(obj)]
+    unknown = [schema.unknown_field(field) for field in schema.prune(obj)]
     schema.default(obj)
     return [*unknown, *map(str, schema.validate(obj))]

@@ -119,11 +119,15 @@ def shape(
     if not (unknown or duplicates or missed):
         return []
     faults = [f'duplicate field "{path}"' for path in duplicates]
-    faults += [f'unknown field "{path}"' for path in sorted(unknown)]
+    faults += [_unknown_field(resource, path) for path in sorted(unknown)]
     faults += missed
     if field_validation == "Strict":
         raise refusal(f"strict decoding error: {', '.join(faults)}")
     return faults
+
+
+def _unknown_field(resource: Resource, path: str) -> str:
+    return metadata.unknown_field(path) if path.startswith("metadata.") else resource.schema.unknown_field(path)
 
 
 def near_misses(resource: Resource, obj: Object, base: Record | None = None) -> list[str]:

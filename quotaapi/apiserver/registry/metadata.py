@@ -15,6 +15,7 @@ from apis.meta import field_errors
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import json_equal
 from apis.meta.field_errors import MAX_ERRORS, FieldError
+from apis.meta.schema.near_misses import suggestion
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 
@@ -78,6 +79,11 @@ def canonicalise(obj: Object) -> list[str]:
         unknown += _prune_owners(canonical["ownerReferences"])
     obj["metadata"] = canonical
     return unknown
+
+
+def unknown_field(path: str) -> str:
+    """Returns the message about a path from `canonicalise`. It names the field that was probably meant, if any."""
+    return f'unknown field "{path}"' + suggestion(path.removeprefix("metadata."), _READERS)
 
 
 def shallow_copy(obj: Object) -> Object:

@@ -107,7 +107,7 @@ def _read_meters(file: Path) -> list[Object]:
     for meter in meters:
         # Warn before validating, because a misspelled field is often the reason why the Meter is invalid.
         for path in METER.schema.prune(meter):
-            print(f'Warning: unknown field "{path}"', file=sys.stderr)
+            print(f"Warning: {METER.schema.unknown_field(path)}", file=sys.stderr)
         METER.schema.default(meter)
         METER.defaults(meter)
         errors = [*METER.schema.validate(meter), *METER.rules(meter, None)]

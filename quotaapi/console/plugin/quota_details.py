@@ -3,9 +3,10 @@
 from datetime import datetime
 from typing import cast
 
-from apis.garden.v1beta1.common.fields import enforced_condition, quota_of, some_names
+from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, WhenSpent, when_spent_of
+from apis.garden.v1beta1.quotas.enforcement import enforcement_of
 from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
@@ -120,7 +121,7 @@ def _namespaces(view: View, summary: QuotaSummary) -> str:
 def _print_facts(view: View, key: tuple[str, str], quota: RawAnyQuota, namespaces: str) -> None:
     spec = quota["spec"]
     selector = selector_of(quota)
-    enforced = enforced_condition(quota)
+    enforced = enforcement_of(quota)
     fields = {
         "Name": "/".join(key),
         "Scope": f"{spec['scope']} ({_SCOPES[spec['scope']]})",

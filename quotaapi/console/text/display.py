@@ -15,6 +15,7 @@ from apis.garden.v1beta1.common.fields import (
 )
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.gardener.secretbindings import quotas_of
+from apis.garden.v1beta1.quotas.enforcement import enforcement_of
 from apis.garden.v1beta1.quotas.quotarequest import terms_text
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
@@ -48,7 +49,7 @@ def why_not_enforced(quota: RawAnyQuota) -> str:
 
 def only_warns(quota: RawAnyQuota) -> bool:
     """Reports whether a quota would be enforced, if an administrator hadn't set it or its Meter to `Warn`."""
-    return (enforced_condition(quota) or {}).get("reason") in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS)
+    return (enforcement_of(quota) or {}).get("reason") in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS)
 
 
 def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:

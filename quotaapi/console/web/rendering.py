@@ -12,7 +12,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from admission.quota.model.usage import encode
 from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, metric_title
-from apis.garden.v1beta1.common.fields import enforced_condition, some_names
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
@@ -20,6 +20,7 @@ from apis.garden.v1beta1.metering.cluster_reports import reports_for
 from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.budget import unit_suffix
+from apis.garden.v1beta1.quotas.enforcement import enforcement_of
 from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
@@ -189,7 +190,7 @@ _TEMPLATES.filters.update(
     when_spent=when_spent_text,
     why_not_enforced=why_not_enforced,
     workloads_link=workloads_link,
-    enforced_condition=enforced_condition,
+    enforcement_of=enforcement_of,
     enforcement=enforcement,
 )
 _TEMPLATES.tests.update(metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable)

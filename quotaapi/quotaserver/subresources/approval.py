@@ -97,7 +97,7 @@ async def _read(exchange: Exchange, resource: Resource, media_type: str) -> Obje
     if exchange.audit is not None:
         exchange.audit.set_request(Body(data, not media_type.endswith("json")))
     if unknown := quotadecision.DECISION.prune(decision):
-        fields = ", ".join(f'unknown field "{path}"' for path in sorted(unknown))
+        fields = ", ".join(map(quotadecision.DECISION.unknown_field, sorted(unknown)))
         raise errors.bad_request(f"a {quotadecision.KIND} cannot have {fields}")
     if decoded.duplicates:
         fields = ", ".join(f'"{path}"' for path in decoded.duplicates)

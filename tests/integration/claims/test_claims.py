@@ -144,7 +144,7 @@ async def test_amounts_are_shown_in_the_format_of_their_limit(api: Api, limit: s
     [
         ({LICENSES: "-1"}, "must be greater than or equal to 0"),
         ({LICENSES: "1e300"}, "must be less than or equal to 9223372036854775807"),
-        ({LICENSES: "many"}, "quantities must match"),
+        ({LICENSES: "many"}, "must be a quantity"),
         ({"count/pods": "500m"}, "must be an integer"),
         ({"licenses": "1"}, "a domain-qualified name"),
         ({"shoots": "1"}, "the server counts these objects itself"),

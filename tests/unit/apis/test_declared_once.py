@@ -60,7 +60,7 @@ async def test_a_new_field_is_kept_where_an_unknown_one_is_pruned() -> None:
 
     spec = shown(written)["spec"]
     assert (spec["green"], "greem" in spec) == (3, False)
-    assert written.warnings == ('unknown field "spec.greem"',)
+    assert written.warnings == ('unknown field "spec.greem" (did you mean "green"?)',)
 
 
 async def test_a_new_field_has_its_default() -> None:

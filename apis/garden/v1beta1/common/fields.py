@@ -14,6 +14,7 @@ from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column
 from apis.meta.schema.common_fields import namespace_name, object_name
+from apis.meta.schema.near_misses import meaning
 from apis.meta.schema.structural import (
     MapOf,
     QuantityText,
@@ -103,16 +104,33 @@ def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> Fiel
     `known` lists the accepted metrics, and the error shows that list. If `known` is None, all valid metrics
     are accepted. There are too many of those to show, so the error gives a hint instead.
     """
-    if known is None:
+    hint = metric_hint(name, known)
+    if known is None and not hint:
         hint = (
             "use a ResourceQuota name such as requests.cpu, or a domain-qualified name; see "
             "`kubectl explain squota.spec.metrics`"
         )
-        if near := get_close_matches(name.lower(), SUPPORTED, n=1, cutoff=0.8):
-            hint = f'did you mean "{near[0]}"?'
-        error = field_errors.not_supported(path, name, ())
-        return FieldError(error.type, path, f"{error.message}: {hint}")
-    return field_errors.not_supported(path, name, known)
+    error = field_errors.not_supported(path, name, known or ())
+    return FieldError(error.type, path, f"{error.message}: {hint}") if hint else error
+
+
+_quota_field_for = meaning({"machineTypes": (), "clusterLifetimeDays": ("clusterLifetime", "lifetime", "lifetimeDays")})
+
+
+def metric_hint(name: str, known: tuple[str, ...] | None = None) -> str:
+    """Says what the author of an unknown metric name probably meant, or returns an empty string.
+
+    If `known` is given, only those metrics are suggested.
+    """
+    if len(name) > MAX_NAME_LENGTH:
+        return ""
+    if field := _quota_field_for(name.rpartition(".")[2]):
+        return f"use a Quota's field spec.{field} instead"
+    lower = name.lower()
+    if canonical_metric(lower) is not None:
+        return f'did you mean "{lower}"?' if known is None or is_known(lower, known) else ""
+    near = get_close_matches(lower, known or SUPPORTED, n=1, cutoff=0.8)
+    return f'did you mean "{near[0]}"?' if near else ""
 
 
 def is_known(name: str, known: tuple[str, ...]) -> bool:
@@ -154,6 +172,10 @@ METER_ONLY_WARNS = "OnlyWarns"
 QUOTA_ONLY_WARNS = "QuotaOnlyWarns"
 """The reason in the `Enforced` condition of a quota with `action: Warn`."""
 
+WARN_MESSAGE = "the quota only warns: to refuse API requests that exceed it, set its spec.action to Deny"
+
+NO_METER_NEEDED = "NoMeterNeeded"
+
 NO_LIMITS = "NoLimits"
 """The reason for `Enforced: False` on a quota that only tracks usage. This is intentional, so it causes no warning."""
 
@@ -162,19 +184,6 @@ def enforced_condition(obj: ReadOnlyObject | None) -> Object | None:
     """Returns the condition `Enforced` of a Quota or AppliedQuota, or None if it has none."""
     return find_condition(at(obj, "status"), ENFORCED)
 
-
-ENFORCED_COLUMN = Column(
-    ENFORCED,
-    lambda obj, _header: at(enforced_condition(obj), "status"),
-    description="Whether requests that exceed the limits are refused.",
-)
-
-ENFORCED_REASON_COLUMN = Column(
-    "Reason",
-    lambda obj, _header: at(enforced_condition(obj), "reason"),
-    priority=1,
-    description="Why the quota is or isn't enforced.",
-)
 
 STATUS = Column(
     "Status",

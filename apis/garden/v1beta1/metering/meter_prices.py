@@ -7,6 +7,7 @@ from fractions import Fraction
 from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.common.amounts import is_size, parsed_nanos
+from apis.garden.v1beta1.common.fields import metric_hint
 from apis.garden.v1beta1.common.label_selector import label_errors
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.common.price_confirmation import CONFIRMATION_DOC, confirmation_errors, is_steep
@@ -95,6 +96,8 @@ def price_errors(prices: list[Object], *, of_pods: bool) -> Iterator[FieldError]
         labels = dict_at(price, "nodeLabels")
         if name and metric in (None, COST):
             detail = "must be a metric other than cost, such as requests.cpu or example.com/seats"
+            if metric is None and (hint := metric_hint(name)):
+                detail += f": {hint}"
             yield field_errors.invalid(f"{path}.metric", name, detail)
         if (per := nanos_in(price, "per")) is not None and per <= 0:
             yield field_errors.invalid(f"{path}.per", price["per"], "must be greater than 0")

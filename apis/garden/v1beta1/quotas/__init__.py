@@ -1,7 +1,7 @@
 """Quota, and the kinds that show, check and raise quotas.
 
 setting    quota, quota_warnings, budget, period
-showing    appliedquota, quotausage, divisiblequota, budget_use, summary_cells
+showing    appliedquota, quotausage, divisiblequota, budget_use, enforcement, summary_cells
 checking   quotareview, refusal_causes
 raising    quotarequest, quotarequest_conditions, quotadecision
 """

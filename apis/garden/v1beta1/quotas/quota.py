@@ -16,8 +16,6 @@ from apis.garden.v1beta1.common.fields import (
     ACTION,
     ACTION_COLUMN,
     ENFORCED,
-    ENFORCED_COLUMN,
-    ENFORCED_REASON_COLUMN,
     IN_USE,
     NEAR_LIMIT,
     PROTECTED,
@@ -39,6 +37,7 @@ from apis.garden.v1beta1.quotas.budget import (
     limited_metrics,
 )
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
+from apis.garden.v1beta1.quotas.enforcement import ENFORCED_COLUMN, ENFORCED_REASON_COLUMN
 from apis.garden.v1beta1.quotas.quota_warnings import quota_warnings
 from apis.garden.v1beta1.quotas.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1, GROUP

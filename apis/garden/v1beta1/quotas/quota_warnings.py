@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice
 
 from apis.garden.v1beta1.common.amount_validation import amount_warnings
-from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.common.metric_names import canonical_metric, is_fixed_name
 from apis.garden.v1beta1.quotas.budget import (
     WhenSpent,
     budget_metrics,
@@ -90,4 +90,7 @@ def _changed_amounts(path: str, metrics: Mapping[str, str], before: Mapping[str,
     for name in sorted(before):
         if canonical_metric(name) not in named:
             yield f"{path}[{name}]: was removed, so any amount of it can now be {verb}"
+    for name in metrics:
+        if name not in before and name != name.lower() and is_fixed_name(name.lower()):
+            yield f'{path}[{name}]: metric names are case-sensitive; did you mean "{name.lower()}"?'
     yield from amount_warnings(path, metrics, before)

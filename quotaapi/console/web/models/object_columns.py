@@ -3,8 +3,9 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition
+from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
+from apis.garden.v1beta1.quotas.enforcement import COUNTED_BY_CLIENTS, enforcement_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace, text_at
@@ -53,7 +54,9 @@ def _exported(title: str, *path: str) -> TableColumn[Any]:
 
 def enforcement(quota: RawAnyQuota) -> Cell:
     """Returns a badge for a quota that is not enforced, or may not be. Any other quota gets an empty cell."""
-    condition = enforced_condition(quota)
+    condition = enforcement_of(quota)
+    if condition and condition.get("reason") == COUNTED_BY_CLIENTS:
+        return Cell("Depends on claims")
     if condition and condition.get("reason") == NO_LIMITS:
         return Cell("Only counts")
     if condition and condition.get("reason") == QUOTA_ONLY_WARNS:

@@ -77,8 +77,8 @@ def test_a_row_has_a_cell_per_column() -> None:
         None,
         "cpu: -/20",
         None,
-        None,
-        None,
+        "True",
+        "NoMeterNeeded",
         "Active",
         "Deny",
         None,
@@ -146,3 +146,14 @@ def test_an_age_is_as_precise_as_kubectl_prints_it(seconds: float, text: str) ->
 @pytest.mark.parametrize("value", [None, "", "noon", 5])
 def test_an_age_since_no_time_is_unknown(value: object) -> None:
     assert table.age(value, NOW) == "<unknown>"
+
+
+@pytest.mark.parametrize("kind", [kind for kind in RESOURCES if kind.is_stored], ids=lambda kind: kind.kind)
+def test_the_default_columns_say_once_that_an_object_is_being_deleted(kind) -> None:
+    def mentions_of_deletion(**metadata: str) -> int:
+        cells = table.cells(kind, {"metadata": {"name": "a", **metadata}}, NO_HEADER, now=NOW)
+        shown = [cell for cell, column in zip(cells, table.columns(kind), strict=True) if not column["priority"]]
+        return str(shown).count("Terminating")
+
+    assert mentions_of_deletion() == 0
+    assert mentions_of_deletion(deletionTimestamp="2026-01-01T00:00:00Z") == 1

@@ -158,5 +158,5 @@ def test_an_amount_that_is_no_quantity_is_named_once_and_compared_with_nothing()
 
     [fault] = faults(found)
 
-    assert fault.startswith('spec.limits[0].min[cpu]: Invalid value: "many": quantities must ')
+    assert fault.startswith('spec.limits[0].min[cpu]: Invalid value: "many": must be a quantity')
     assert SHOOT_LIMIT_RANGE.rules(limits({"min": {"cpu": []}}), None) == []

@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+from apis.garden.v1beta1.quotas.quota_warnings import quota_warnings
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
@@ -143,8 +144,8 @@ def test_a_secret_quota_shows_what_is_used_of_each_metric() -> None:
         "Cluster Lifetime": "14d",
         "Used": "cpu: 18/20, memory: 0/400Gi",
         "Budget": None,
-        "Enforced": None,
-        "Reason": None,
+        "Enforced": "True",
+        "Reason": "NoMeterNeeded",
         "Status": "Active",
         "Action": "Deny",
         "Selector": None,
@@ -191,3 +192,44 @@ def test_a_ledger_shows_what_is_used_and_where_it_is_limited() -> None:
         "spec.quotaRef.namespace": "garden-trial",
         "spec.quotaRef.name": "q",
     }
+
+
+@pytest.mark.parametrize(
+    ("spec", "cells"),
+    [
+        ({"metrics": {"cpus": "1", "disk.premium": "1Gi"}}, ("True", "NoMeterNeeded")),
+        ({"clusterLifetimeDays": 14}, ("True", "NoMeterNeeded")),
+        ({"budget": {"metrics": {"cost": "1"}}}, ("True", "NoMeterNeeded")),
+        ({"metrics": {"cpu": "1"}, "action": "Warn"}, ("False", "QuotaOnlyWarns")),
+        ({}, ("False", "NoLimits")),
+        ({"metrics": {"cpu": "1", "pvc.premium": "1Gi"}}, ("Unknown", "CountedByClients")),
+        ({"metrics": {"requests.cpu": "1"}}, ("Unknown", "CountedByClients")),
+    ],
+)
+def test_a_quota_without_a_selector_is_enforced_if_the_server_checks_it_all(spec, cells) -> None:
+    shown = row(a_quota() | {"spec": {"scope": "secret", "metrics": {}, **spec}})
+
+    assert (shown["Enforced"], shown["Reason"]) == cells
+
+
+@pytest.mark.parametrize(
+    ("name", "meant"),
+    [
+        ("shoots.machinetypes", "spec.machineTypes"),
+        ("machineType", "spec.machineTypes"),
+        ("shoots.lifetime", "spec.clusterLifetimeDays"),
+        ("loadBalancers", '"loadbalancers"'),
+        ("Storage.premium", '"storage.premium"'),
+        ("requests.NVIDIA.com/gpu", '"requests.nvidia.com/gpu"'),
+    ],
+)
+def test_the_error_about_an_unknown_metric_says_what_was_meant(name: str, meant: str) -> None:
+    [fault] = faults(a_quota(metrics={name: "1"}))
+
+    assert meant in fault
+
+
+def test_a_valid_name_that_differs_from_a_built_in_metric_only_in_case_gets_a_warning() -> None:
+    [warning] = quota_warnings(a_quota(metrics={"requests.nvidia.com/GPU": "1", "example.com/CAD": "1"}), None)
+
+    assert '"requests.nvidia.com/gpu"' in warning

@@ -142,3 +142,13 @@ def test_aliases_are_of_declared_fields_of_a_struct_that_keeps_others() -> None:
         Struct(fields={}, preserve_unknown=True, aliases={"a": ()})
     with pytest.raises(ValueError, match="without preserve_unknown"):
         Struct(fields={"a": String()}, aliases={"a": ()})
+
+
+@pytest.mark.parametrize(
+    ("path", "meant"),
+    [("Items", "items"), ("Metadata", "metadata"), ("items[3].NAME", "name"), ("other.colour", ""), ("a.b.size", "")],
+)
+def test_the_message_about_an_unknown_field_names_a_similar_field_beside_it(path: str, meant: str) -> None:
+    hint = f' (did you mean "{meant}"?)' if meant else ""
+
+    assert SCHEMA.unknown_field(path) == f'unknown field "{path}"{hint}'

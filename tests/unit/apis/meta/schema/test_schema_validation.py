@@ -60,6 +60,8 @@ def test_an_invalid_quota_has_the_causes_that_kube_apiserver_reports(index: int)
     ]
     for cause in found:  # the recorded kind has no such scope
         cause["message"] = cause["message"].removesuffix(', "shared"')
+    if index == 0:  # kube-apiserver doesn't list the values of a missing enum
+        recorded = [cause | {"message": 'Required value: supported values: "project", "secret"'} for cause in recorded]
 
     assert found == recorded
 
@@ -135,12 +137,24 @@ def test_a_value_out_of_bounds_is_reported(node: SchemaNode, value: object, mess
     assert messages(node, value) == [message]
 
 
-def test_the_error_about_an_invalid_quantity_has_the_pattern() -> None:
-    [(reason, field, message)] = causes(MapOf(values=QuantityText()), {"cpu": "many"})
+@pytest.mark.parametrize(
+    ("value", "advice"),
+    [
+        ("many", ["such as 1000"]),
+        ("500 m", ["500m", "without spaces"]),
+        ("400GB", ['"400Gi"', '"400G"']),
+        ("1.5 tb", ['"1.5Ti"', '"1.5T"']),
+        ("2K", ['"2Ki"', '"2k"']),
+        ("64GiB", ['"64Gi"?']),
+        ("64gi", ['"64Gi"?']),
+    ],
+)
+def test_the_error_about_an_invalid_quantity_says_what_to_write(value: str, advice: list[str]) -> None:
+    [(reason, field, message)] = causes(MapOf(values=QuantityText()), {"cpu": value})
 
     assert (reason, field) == ("FieldValueInvalid", "f[cpu]")
-    assert message.startswith('Invalid value: "many": quantities must match the regular expression')
-    assert "such as 1000, 2.49 or 64Gi" in message
+    assert all(part in message for part in advice), message
+    assert "regular expression" not in message
 
 
 @pytest.mark.parametrize("node", [String(format=Format.DNS_LABEL), String(format=Format.DNS_SUBDOMAIN)])

@@ -1,0 +1,74 @@
+"""Says whether a quota is enforced, for `kubectl get`, the plugin and the web UI.
+
+A quota with a selector depends on the state of the Meters, so the server maintains its `Enforced` condition. A quota
+that applies through bindings has no such condition. The server checks Shoots and claims in the transaction that
+stores them, so the answer follows from the spec.
+"""
+
+from typing import Final
+
+from apis.garden.v1beta1.common.fields import (
+    ENFORCED,
+    NO_LIMITS,
+    NO_METER_NEEDED,
+    QUOTA_ONLY_WARNS,
+    WARN_MESSAGE,
+    enforced_condition,
+    is_denying,
+    is_known,
+    some_names,
+)
+from apis.garden.v1beta1.common.metric_names import CANONICAL, CLAIM_COUNT, canonical_name
+from apis.meta.resource import Column
+from apis.meta.unstructured import at, dict_at
+from apis.meta.values import Object, ReadOnlyObject
+
+COUNTED_BY_CLIENTS: Final = "CountedByClients"
+"""The reason for `Unknown` if a bound quota limits something that the server can't work out from a Shoot's spec."""
+
+_COUNTED_BY_SERVER: Final = (CLAIM_COUNT, *(name for name in CANONICAL if not name.startswith("pvc.")))
+
+
+def enforcement_of(quota: ReadOnlyObject) -> Object | None:
+    """Returns the `status`, `reason` and `message` that say whether a Quota or AppliedQuota is enforced.
+
+    Returns None if the quota has a selector, but the object lacks the condition.
+    """
+    if not _applies_through_bindings(quota):
+        return enforced_condition(quota)
+    status, reason, message = _verdict_from_spec(quota)
+    return {"status": status, "reason": reason, "message": message}
+
+
+def _applies_through_bindings(quota: ReadOnlyObject) -> bool:
+    spec = dict_at(quota, "spec")
+    if "quotaRef" in spec:
+        return bool(at(quota, "status", "bindings"))
+    return spec.get("scope") != "shared" and "namespaceSelector" not in spec
+
+
+def _verdict_from_spec(quota: ReadOnlyObject) -> tuple[str, str, str]:
+    spec = dict_at(quota, "spec")
+    metrics = [*dict_at(spec, "metrics"), *dict_at(spec, "budget", "metrics")]
+    if not (metrics or "clusterLifetimeDays" in spec or "machineTypes" in spec):
+        return "False", NO_LIMITS, "the quota has no limit or budget"
+    if not is_denying(quota):
+        return "False", QUOTA_ONLY_WARNS, WARN_MESSAGE
+    if others := {name for name in metrics if not is_known(canonical_name(name), _COUNTED_BY_SERVER)}:
+        message = f"{some_names(others)} can only be limited if a Shoot's meter or another client claims the usage"
+        return "Unknown", COUNTED_BY_CLIENTS, message
+    return "True", NO_METER_NEEDED, "the server checks all Shoots and QuotaClaims whose bindings list this quota"
+
+
+ENFORCED_COLUMN: Final = Column(
+    ENFORCED,
+    lambda obj, _header: at(enforcement_of(obj), "status"),
+    description="Whether requests that exceed the limits are refused.",
+)
+
+ENFORCED_REASON_COLUMN: Final = Column(
+    "Reason",
+    lambda obj, _header: at(enforcement_of(obj), "reason"),
+    priority=1,
+    description="Why the quota is or isn't enforced.",
+)

@@ -1,0 +1,41 @@
+"""What kubectl tells someone who writes a first quota for Shoots."""
+
+import pytest
+
+from tests.helpers.clients.kubectl import rows
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding
+
+pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
+
+
+@pytest.mark.parametrize("verb", [("create",), ("apply", "--server-side")], ids=" ".join)
+@pytest.mark.parametrize(
+    ("spec", "advice"),
+    [
+        ({"scope": "secret", "metrics": {"memory": "400GB"}}, ["400Gi", "400G"]),
+        ({"metrics": {}}, ["spec.scope", "project", "secret", "shared"]),
+        ({"scope": "secret", "metrics": {"shoots.machinetypes": "m5.large"}}, ["spec.machineTypes"]),
+        ({"scope": "secret", "metrics": {}, "machinetypes": ["m5.large"]}, ["machineTypes"]),
+    ],
+)
+def test_a_mistake_is_answered_with_what_to_write(kubectl, team, verb, spec, advice) -> None:
+    if kubectl.minor < 25:
+        pytest.skip("this kubectl validates objects itself")
+
+    said = kubectl.error(*verb, "-f", "-", objects=[team | {"spec": spec}])
+
+    assert mentions(said, *advice), said
+
+
+def test_a_deleted_quota_is_shown_as_enforced_and_terminating_while_it_is_bound(kubectl, team, namespace) -> None:
+    binding = a_binding(namespace=namespace) | {"quotas": [{"namespace": namespace, "name": "team"}]}
+    binding["secretRef"]["namespace"] = namespace
+    kubectl.output("create", "-f", "-", objects=[team, binding])
+
+    kubectl.output("delete", "squota", "team", "--wait=false")
+
+    [quota] = rows(kubectl.output("get", "squota"))
+    [applied] = rows(kubectl.output("get", "appliedquotas"))
+    assert (quota["ENFORCED"], applied["ENFORCED"]) == ("True", "True")
+    assert "Terminating" in quota["AGE"]
