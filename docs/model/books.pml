@@ -1,6 +1,6 @@
 /* The books of one namespace, written by two replicas whose clocks show any time, and read for a bill.
  *
- *   Replica   admission/quota/model/books.py, ledgers.py; as the leader, quotaapi/controllers/billing/bookkeeping.py
+ *   Replica   admission/quota/model/books.py, admission/quota/ledgers/; as the leader, quotaapi/controllers/billing/bookkeeping.py
  *   Reader    the resource `bills`
  *
  * A replica reads the ledger, takes any time from its clock, and commits at any later moment, or never. Its write starts
