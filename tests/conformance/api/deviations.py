@@ -10,7 +10,6 @@ _COLUMNS: Final = "columns worth reading, described by the schema, not those of 
 _QUOTED: Final = "a number is accepted as a quantity and stored as a string"
 _SPEC_STAYS: Final = "a quota keeps its spec: the scope is immutable, and accounting reads it"
 _NO_500: Final = "a client's mistake is a 400 or 422, not a 500: docs/decisions/0013"
-_VALUES: Final = "the error about a missing enum lists its values"
 _FOLLOWS: Final = "the spec is still there, since merge-patch[7] was refused"
 
 
@@ -29,7 +28,6 @@ DEVIATIONS: Final = (
     Deviation("merge-patch", 7, _SPEC_STAYS),
     Deviation("merge-patch", 8, _FOLLOWS),
     Deviation("merge-patch", 11, _FOLLOWS),
-    Deviation("schema-validation", 0, _VALUES),
     Deviation("table", 1, _COLUMNS),
     Deviation("table", 2, _COLUMNS),
     Deviation("table", 3, _COLUMNS),

@@ -29,7 +29,8 @@ def test_a_mistake_is_answered_with_what_to_write(kubectl, team, verb, spec, adv
 
 
 def test_a_deleted_quota_is_shown_as_enforced_and_terminating_while_it_is_bound(kubectl, team, namespace) -> None:
-    binding = a_binding(namespace=namespace) | {"quotas": [{"namespace": namespace, "name": "team"}]}
+    binding = a_binding(namespace=namespace)
+    binding["quotas"] = [{"namespace": namespace, "name": "team"}]
     binding["secretRef"]["namespace"] = namespace
     kubectl.output("create", "-f", "-", objects=[team, binding])
 

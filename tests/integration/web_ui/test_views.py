@@ -357,6 +357,10 @@ def test_a_request_for_budget_is_shown_and_granted_in_part(site) -> None:
         assert granted == {"budget": {"metrics": {"cpu": "5"}}}
 
 
+def test_a_quota_for_bindings_says_that_it_is_enforced(site) -> None:
+    Reader(site.url, ADMIN, "/quotas/garden-trial/total").shows("dd", "yes", "Shoots")
+
+
 def test_an_annotation_cannot_pass_for_a_decision(site, pending) -> None:
     url, path = pending
     site.api("PATCH", path, {"metadata": {"annotations": {"Message": "Agreed. Sam"}}})

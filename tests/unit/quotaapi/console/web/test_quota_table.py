@@ -1,7 +1,7 @@
 """The tree in the overview loses no quota, even if parents are missing or form a cycle."""
 
 from dataclasses import replace
-from typing import cast
+from typing import Any, cast
 
 import pytest
 from hypothesis import given
@@ -11,7 +11,10 @@ from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.model.limits import applied_limits
 from quotaapi.console.readers.refusals import RefusalCount
+from quotaapi.console.text.display import only_warns
+from quotaapi.console.web.models.object_columns import enforcement
 from quotaapi.console.web.models.quota_table import QuotaRow, as_tree, quota_table, rounded_in_tree
+from quotaapi.console.web.models.tables import Cell
 from tests.helpers.objects.applied_quotas import applied
 from tests.helpers.objects.builders import a_quota
 
@@ -82,3 +85,12 @@ def test_other_limits_are_shown_if_they_are_the_only_ones_or_nearly_reached(amou
         "10.00",
         "cost, of which 6.00 pending",
     )
+
+
+def test_a_quota_for_bindings_is_marked_if_it_only_warns() -> None:
+    quota: Any = a_quota()
+    assert (enforcement(quota), only_warns(quota)) == (Cell(), False)
+
+    quota["spec"]["action"] = "Warn"
+
+    assert (enforcement(quota), only_warns(quota)) == (Cell("Only warns"), True)
