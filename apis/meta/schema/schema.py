@@ -74,9 +74,11 @@ class Schema:
     def unknown_field(self, path: str) -> str:
         """Returns the message about a path from `prune`. It names the field that was probably meant, if any."""
         *parents, name = _SUBSCRIPT.sub("", path).split(".")
-        node: SchemaNode | None = self.declaration
+        node: SchemaNode = self.declaration
         for parent in parents:
-            node = node.fields.get(parent) if isinstance(node, Struct) else None
+            if not isinstance(node, Struct) or parent not in node.fields:
+                break  # The unknown key itself contains a dot.
+            node = node.fields[parent]
             while isinstance(node, ListOf | MapOf):
                 node = node.items if isinstance(node, ListOf) else node.values
         declared = list(node.fields) if isinstance(node, Struct) else []

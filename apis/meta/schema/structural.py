@@ -5,7 +5,7 @@ managedFields are also derived from it. Each field is therefore declared only on
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from types import MappingProxyType
@@ -86,10 +86,15 @@ class Struct(SchemaNode):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MapOf(SchemaNode):
-    """The schema of an object with arbitrary keys, whose values all have the same schema."""
+    """The schema of an object with arbitrary keys, whose values all have the same schema.
+
+    In a map of scalars, a list or an object often belongs somewhere else. `key_hint` takes the key of such an
+    entry, and returns advice that replaces the type error, or an empty string.
+    """
 
     values: SchemaNode
     max_properties: int | None = None
+    key_hint: Callable[[str], str] | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

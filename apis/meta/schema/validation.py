@@ -74,6 +74,7 @@ def _supported_values(node: SchemaNode) -> str:
 def _check_map(node: MapOf) -> Check:
     child = compile_check(node.values)
     maximum = node.max_properties
+    key_hint = node.key_hint
 
     def check(value: Any, parent: str, step: str, errors: list[FieldError]) -> None:
         path = parent + step
@@ -84,7 +85,10 @@ def _check_map(node: MapOf) -> Check:
             errors.append(field_errors.too_many(path, len(value), maximum))
             return
         for key, item in value.items():
-            child(item, path, f"[{key}]", errors)
+            if key_hint is not None and type(item) in (list, dict) and (hint := key_hint(key)):
+                errors.append(field_errors.type_invalid(f"{path}[{key}]", key, hint))
+            else:
+                child(item, path, f"[{key}]", errors)
             if len(errors) >= MAX_ERRORS:
                 return
 

@@ -124,6 +124,7 @@ def _print_facts(view: View, key: tuple[str, str], quota: RawAnyQuota, namespace
     enforced = enforcement_of(quota)
     fields = {
         "Name": "/".join(key),
+        "Status": "Terminating" if "deletionTimestamp" in quota["metadata"] else "",
         "Scope": f"{spec['scope']} ({_SCOPES[spec['scope']]})",
         "Parent": "/".join(parent_of(quota) or ()),
         "Selector": "" if selector is None else str(LabelSelector.of_object(selector)) or "<all>",

@@ -28,6 +28,14 @@ def test_a_mistake_is_answered_with_what_to_write(kubectl, team, verb, spec, adv
     assert mentions(said, *advice), said
 
 
+@pytest.mark.parametrize("spec", [{"metrics": {"shoots.machinetypes": ["a"]}}, {"shoots.machinetypes": ["a"]}])
+def test_a_misplaced_list_of_machine_types_is_answered_with_its_field(kubectl, team, spec) -> None:
+    if kubectl.minor < 25:
+        pytest.skip("this kubectl validates objects itself")
+
+    assert "machineTypes" in kubectl.error("create", "-f", "-", objects=[team | {"spec": team["spec"] | spec}])
+
+
 def test_a_deleted_quota_is_shown_as_enforced_and_terminating_while_it_is_bound(kubectl, team, namespace) -> None:
     binding = a_binding(namespace=namespace)
     binding["quotas"] = [{"namespace": namespace, "name": "team"}]

@@ -70,7 +70,7 @@ def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) 
         doc="The amount of the metric.",
         instead_of_null="null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited",
     )
-    return MapOf(doc=doc, values=value, max_properties=most)
+    return MapOf(doc=doc, values=value, max_properties=most, key_hint=_field_hint)
 
 
 def metric_name_errors(
@@ -117,6 +117,11 @@ def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> Fiel
 _quota_field_for = meaning({"machineTypes": (), "clusterLifetimeDays": ("clusterLifetime", "lifetime", "lifetimeDays")})
 
 
+def _field_hint(name: str) -> str:
+    field = _quota_field_for(name.rpartition(".")[2])
+    return f"use a Quota's field spec.{field} instead" if field else ""
+
+
 def metric_hint(name: str, known: tuple[str, ...] | None = None) -> str:
     """Says what the author of an unknown metric name probably meant, or returns an empty string.
 
@@ -124,8 +129,8 @@ def metric_hint(name: str, known: tuple[str, ...] | None = None) -> str:
     """
     if len(name) > MAX_NAME_LENGTH:
         return ""
-    if field := _quota_field_for(name.rpartition(".")[2]):
-        return f"use a Quota's field spec.{field} instead"
+    if hint := _field_hint(name):
+        return hint
     lower = name.lower()
     if canonical_metric(lower) is not None:
         return f'did you mean "{lower}"?' if known is None or is_known(lower, known) else ""
