@@ -38,6 +38,8 @@ PATHS = (
     "shoots",
     f"bills?{_DAYS}&interval=day",
     f"bills?{_DAYS}&groupBy=quota",
+    f"bills?{_DAYS}&groupBy=item",
+    f"bills?{_DAYS}&groupBy=cluster",
     f"bills?{_DAYS}&groupBy=label:team",
     f"bills?{_DAYS}&groupBy=workload&interval=day",
     f"bills?{_DAYS}&groupBy=object-label:app",

@@ -7,6 +7,7 @@ one.
 import asyncio
 from datetime import UTC, datetime, timedelta
 
+from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION
 from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.types.quantity import nanos_of
 from quotaapi.kube.keys import Key
@@ -63,8 +64,9 @@ async def _have_quotas(api: Api) -> None:
     once["spec"]["budget"] |= {"metrics": {GPU: "5000"}, "whenSpent": "Evict", "gracePeriod": "2h"}
     per_namespace = _quota("per-namespace", "project", "Week", namespaceSelector=research)
     per_namespace["spec"] |= {"action": "Warn", "metrics": {GPU: "3"}}
+    prices = [{"metric": GPU, "perHour": "3", "cluster": "west"}, {"metric": GPU, "perHour": "2"}]
     await api.have(
-        builders.a_meter("pods", action="Deny", labels=["app"], prices=[{"metric": GPU, "perHour": "2"}]),
+        builders.a_meter("pods", action="Deny", labels=["app"], prices=prices),
         department,
         child,
         _quota("daily", "shared", "Day", namespaceSelector=vision),
@@ -93,10 +95,31 @@ async def _have_shoots(api: Api) -> None:
     )
 
 
-async def _send_heartbeat(api: Api) -> None:
-    """Sends a heartbeat for a cluster with the reason `NotWatching`, which the leader never replaces."""
-    await report_entries(api, "east", builders.an_entry("NotWatching", since=f"{START:%FT%TZ}"))
-    assert (await api.request("PUT", "meteredclusters/east/heartbeat", {"meters": ["pods"]})).status == 200
+async def _have_member(api: Api) -> None:
+    """Creates the member `west`, which may only charge two namespaces, and a claim of it."""
+    west = builders.a_metered_cluster("west", action="Warn")
+    west["metadata"]["annotations"] = {NAMESPACES_ANNOTATION: "speech,vision"}
+    ref = {"cluster": "west", "member": True, "namespace": "vision-west"}
+    await api.have(west, builders.a_claim("remote", {"cpu": "1"}, namespace="vision", binding=None, objectRef=ref))
+    status = {"clusterUID": "uid-of-west", "version": "0.1.0", "allocatable": {"cpu": "64"}}
+    merge = {"Content-Type": "application/merge-patch+json"}
+    answer = await api.request("PATCH", "meteredclusters/west/status", {"status": status}, headers=merge)
+    assert answer.status == 200, answer
+
+
+async def _send_heartbeats(api: Api, *clusters: str, **fields: object) -> None:
+    """Sends heartbeats for clusters with the reason `NotWatching`, which the leader never replaces."""
+    for cluster in clusters:
+        await report_entries(api, cluster, builders.an_entry("NotWatching", since=f"{START:%FT%TZ}"))
+        answer = await api.request("PUT", f"meteredclusters/{cluster}/heartbeat", {"meters": ["pods"], **fields})
+        assert answer.status == 200, answer
+
+
+async def _have_corrections(api: Api) -> None:
+    await api.have(builders.a_correction("credit", "vision", "2026-11-30", {"cost": "-10"}))
+    await api.have(builders.a_correction("shares", "moved", "2026-11", {"cost": "-12"}))
+    await api.have(builders.a_correction("month", "garden-dev", "2026-11", {"cpu": "-1"}))
+    await api.have(builders.an_object("Correction", name="undo", spec={"undoes": "month", "reason": "A typo."}))
 
 
 async def _have_metered_claims(api: Api) -> None:
@@ -197,6 +220,11 @@ async def tell_story(installation: TimedInstallation, clock: SetClock) -> None:
     short_lived = ("speech", "moved", "deleted")
     await api.have(_gpu_claim("vision", 4), *(_gpu_claim(name, 1) for name in short_lived))
     await _have_requests(api)
+    await _have_member(api)
+
+    # This gives November two sets of owners, so a Correction for that month is divided into shares.
+    await move_to(NOW - timedelta(days=2))
+    installation.label("moved", NAMESPACES["speech"] | {"cost-center": "7"})
 
     await move_to(NOW - timedelta(days=1))
     for namespace in short_lived:
@@ -204,15 +232,18 @@ async def tell_story(installation: TimedInstallation, clock: SetClock) -> None:
     installation.label("moved", NAMESPACES["moved"])
     installation.cluster.remove_namespace("deleted")
     assert (await api.delete("Quota", "garden-trial", "deleted")).status == 200
-    await api.have(builders.a_correction("credit", "vision", "2026-11-30", {"cost": "-10"}))
-    await api.have(builders.a_correction("month", "garden-dev", "2026-11", {"cpu": "-1"}))
-    await api.have(builders.an_object("Correction", name="undo", spec={"undoes": "month", "reason": "A typo."}))
+    await _have_corrections(api)
     await _have_refusals(api)
-    await _send_heartbeat(api)
+    await _send_heartbeats(api, "east", "west", "shoot", "retired")
+    assert (await api.request("DELETE", "meteredclusters/retired")).status == 200
 
-    # Completed days normally leave a ledger at once. They stay if they were completed by a clock that is ahead.
+    await move_to(NOW - timedelta(seconds=30))
+    await _send_heartbeats(api, "east", "west", "shoot")
+
     await move_to(NOW)
-    await _send_heartbeat(api)
+    delay = {"meter": "pods", "namespaces": [{"name": "vision", "seconds": 20}]}
+    await _send_heartbeats(api, "west", meters=[], delays=[delay])
+    # Completed days normally leave a ledger at once. They stay if they were completed by a clock that is ahead.
     await api.have(_gpu_claim("ahead", 1))
     await api_ahead.have(_gpu_claim("ahead", 1, "later"))
     await _wait_for_controllers(installation.etcd_url)

@@ -15,6 +15,7 @@ import pytest
 
 from admission.enforcement.gaps import decode_gaps, encode_gaps
 from admission.enforcement.heartbeats import Heartbeat
+from admission.quota.history.bookings import Booking, CorrectedMonth
 from admission.quota.history.month_records import days_in, encode_days, overflow_of
 from admission.quota.history.refusal_records import DayRefusals
 from admission.quota.history.spending_history import books_of, encode_usage_books
@@ -61,8 +62,6 @@ def test_the_sample_has_every_kind_of_record() -> None:
         if name.isupper() and isinstance(value, str) and value.startswith((".", "~"))
     ]
     prefixes.remove(storage_keys.PENDING_LIFETIMES)  # These records exist only for a moment.
-    prefixes.remove(resource_prefix("meteredclusters"))  # The sample is older, and shows that none is needed.
-    prefixes.remove(storage_keys.RETIRED_HEARTBEATS)  # These are heartbeats under another key.
 
     for prefix in prefixes:
         assert any(under(prefix)), prefix
@@ -72,10 +71,20 @@ def test_the_sample_has_every_kind_of_record() -> None:
 
 @pytest.mark.parametrize(
     "text",
-    ['"before":', '"corrected":', '"ended":', '"owners":', '"budget":', '"+cost"', '"-cost"'],
+    ['"before":', '"corrected":', '"ended":', '"owners":', '"budget":', '"+cost"', '"-cost"', '"shares":'],
 )
 def test_the_sample_has_the_optional_parts_of_headers(text: str) -> None:
     assert any(text.encode() in records.rest(record.header, b"") for record in RECORDS.values())
+
+
+def test_the_sample_has_every_field_of_heartbeats_and_gaps() -> None:
+    heartbeats = [Heartbeat.of_record(record) for record in under(storage_keys.HEARTBEATS)]
+    gaps = [gap for record in under(storage_keys.GAPS) for gap in decode_gaps(record)]
+
+    assert any(heartbeat.heard != heartbeat.time for heartbeat in heartbeats)
+    for values in (heartbeats, gaps):
+        for field in values[0]._fields:
+            assert any(getattr(value, field) for value in values), field
 
 
 def test_values_and_the_export_are_encoded_as_in_the_sample() -> None:
@@ -106,6 +115,8 @@ def test_sums_are_encoded_as_in_the_sample() -> None:
         if books := books_of(record):
             is_namespace = record.key.startswith(storage_keys.NAMESPACE_LEDGERS)
             assert (books.encode() if is_namespace else encode_usage_books(books)) == header.books
+        if header.booking:
+            assert Booking.of_record(record).encode() == header.booking
         for request, grant in (header.grants or {}).items():
             assert grant_of(RECORDS[resource_prefix("quotarequests") + request].object()) == grant
 
@@ -120,7 +131,9 @@ def test_internal_records_are_encoded_as_in_the_sample() -> None:
     for record in under(storage_keys.WORKLOADS):
         assert (workloads := read_workloads(record))
         assert workloads.encode() == record.body
-    for record in under(storage_keys.HEARTBEATS):
+    for record in under(storage_keys.CORRECTED):
+        assert CorrectedMonth.of_record(record).encode() == record.body
+    for record in (*under(storage_keys.HEARTBEATS), *under(storage_keys.RETIRED_HEARTBEATS)):
         assert Heartbeat.of_record(record).encode() == record.body
     for record in under(storage_keys.GAPS):
         assert encode_gaps(decode_gaps(record)) == record.body

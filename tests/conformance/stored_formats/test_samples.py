@@ -13,6 +13,7 @@ from tests.conformance.stored_formats.story import GPU, NAMESPACES
 from tests.helpers.clients.api import Object
 from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
 from tests.helpers.etcd.samples import (
+    BEFORE_METERED_CLUSTERS,
     NOW,
     fill_store,
     read_answers,
@@ -21,45 +22,20 @@ from tests.helpers.etcd.samples import (
 from tests.helpers.objects.builders import a_claim, an_object
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.server.timed_installation import timed_installation
+from tests.helpers.waiting import until
 
 FILES = [file for folder in sample_folders() for file in sorted(folder.glob("*.jsonl"))]
 
 
-def facts(answers: dict[str, Object]) -> Object:
-    """Reduces each report to its amounts and their owners. Lists of objects are kept whole, except for Meters."""
-    found: Object = {}
-    for path, answer in answers.items():
-        if "bill" in path:
-            bill = answer["items"][0] if "items" in answer else answer.get("bill", answer)
-            rows = [picked(row, "name date labels spent correction") for row in bill["rows"]]
-            found[path] = {"rows": rows}
-            if "gaps" in bill:
-                found[path]["gaps"] = bill["gaps"]
-            if "total" in bill:
-                found[path]["total"] = picked(bill["total"], "spent roundedCost")
-        elif "refusals" in path:
-            found[path] = [refusal_facts(refusal) for refusal in answer["items"]]
-        elif path == "meters":
-            # The status sums up the clusters' current reports, which the samples' Meters still contain themselves.
-            found[path] = [
-                picked(meter["metadata"], "name uid generation") | meter["spec"] for meter in answer["items"]
-            ]
-        else:
-            found[path] = answer
-    return found
-
-
-def refusal_facts(refusal: Object) -> Object:
-    causes = [
-        picked(cause, "metric reason") | {"quota": cause.get("quota") or "/".join(cause.get("quotaRef", {}).values())}
-        for cause in (refusal, *refusal.get("alsoExceeded", ()))
-    ]
-    fields = picked(refusal, "date workload action count lastTime")
-    return fields | {"namespace": refusal["metadata"]["namespace"], "causes": causes}
-
-
-def picked(obj: Object, names: str) -> Object:
-    return {name: obj.get(name) or None for name in names.split()}
+def expected_answers(folder: Path) -> dict[str, Object]:
+    answers: dict[str, Object] = orjson.loads((folder / "answers.json").read_bytes())
+    if folder == BEFORE_METERED_CLUSTERS:
+        # The API has changed in two ways since then. Clusters no longer report in a Meter, and every bill is in a list.
+        (meter,) = answers["meters"]["items"]
+        del meter["metadata"]["managedFields"]
+        meter["status"] = {"conditions": [{"type": "Ready", "reason": "NoCluster"}]}
+        answers |= {path: {"items": [answer]} for path, answer in answers.items() if answer["kind"] == "Bill"}
+    return answers
 
 
 def differences(old: object, new: object, path: str = "") -> Iterator[str]:
@@ -77,7 +53,7 @@ def differences(old: object, new: object, path: str = "") -> Iterator[str]:
 @pytest.mark.integration
 @pytest.mark.parametrize("file", FILES, ids=lambda file: f"{file.parent.name}-{file.stem}")
 async def test_a_sample_gives_the_same_answers_and_can_be_changed(file: Path, tmp_path: Path) -> None:
-    expected = orjson.loads((file.parent / "answers.json").read_bytes())
+    expected = expected_answers(file.parent)
     clock = SetClock(tmp_path / "clock", NOW)
     with running_etcd(tmp_path / "etcd") as etcd:
         if file.stem == "store":
@@ -90,7 +66,13 @@ async def test_a_sample_gives_the_same_answers_and_can_be_changed(file: Path, tm
         programs = [clock.program()]
         async with timed_installation(tmp_path, etcd.endpoint, programs, NAMESPACES) as installation:
             api = installation.apis[0]
-            assert list(differences(facts(expected), facts(await read_answers(api, expected)))) == []
+
+            async def has_no_clusters_in_meters() -> bool:
+                return all("clusters" not in meter["status"] for meter in await api.items("Meter"))
+
+            await until(has_no_clusters_in_meters)
+            changed = list(differences(expected, await read_answers(api, expected)))
+            assert not changed, "\n".join(changed)
 
             # A quota's refusals are found through an index, but a namespace's are not.
             by_quota = "refusals?quota=platform/research"
