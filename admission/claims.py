@@ -50,7 +50,7 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.meter_pricing.claim_items import items_of, parts_in
 from admission.quota.charged_kind import Cost, Read
-from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.line_items import encode_items
 from admission.quota.model.usage import Usage, adjustments, decode, encode
 from apis.garden.storage_keys import object_key

@@ -16,7 +16,8 @@ from apis.garden.v1beta1.metering.meter_status import (
     EMERGENCY_SWITCH,
     NO_HEARTBEAT,
 )
-from apis.garden.v1beta1.quotas.quota import Scope, selector_of
+from apis.garden.v1beta1.quotas.quota import selector_of
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object

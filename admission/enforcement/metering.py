@@ -25,7 +25,8 @@ from apis.garden.v1beta1.metering.meter_status import (
     is_skipped,
     ready_condition,
 )
-from apis.garden.v1beta1.quotas.quota import QUOTA, Scope, is_meant_for_shoots
+from apis.garden.v1beta1.quotas.quota import QUOTA, is_meant_for_shoots
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, list_at, text_at

@@ -29,7 +29,8 @@ from typing import Final, TypeVar, cast
 
 from apis.garden.v1beta1.common.metric_names import is_fixed_name
 from apis.garden.v1beta1.quotas.budget import is_evicting, limited_metrics
-from apis.garden.v1beta1.quotas.quota import MAX_DEPTH, parent_of
+from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object, ReadOnlyObject, valueclass

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies
-from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.budget_status import budget_status, budget_uses
 from admission.quota.model.charge_targets import charge_target
 from admission.quota.model.selection import Selection

@@ -28,7 +28,7 @@ from dataclasses import field
 from typing import Protocol
 
 from admission.attributes import Attributes
-from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import Usage
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Header, Record

@@ -17,7 +17,8 @@ from typing import Final
 from admission.attributes import Attributes, is_terminating
 from admission.quota.charged_kind import Cost, Read
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import Usage, decode, difference
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import QuotaView

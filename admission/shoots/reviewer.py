@@ -5,7 +5,8 @@ from contextlib import suppress
 from admission.interface import ObjectWrite
 from admission.quota.charged_kind import ChargedKind
 from admission.quota.dependencies import Dependencies
-from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.ledgers.spending_ledgers import idle_spending_keys
 from admission.quota.model.budget_status import budget_status
 from admission.quota.model.usage import left_of, shown

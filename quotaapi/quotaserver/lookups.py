@@ -28,7 +28,8 @@ from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.claim_owners import Owner
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
-from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA, Scope, ready_condition
+from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA, ready_condition
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.register import (
     BY_KIND,
     CLOUD_PROFILE,

@@ -21,7 +21,8 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.metering.meter import METER, group_and_resource
-from apis.garden.v1beta1.quotas.quota import QUOTA, Scope, parent_of
+from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.register import CLOUD_PROFILE
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at

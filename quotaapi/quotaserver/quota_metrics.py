@@ -16,7 +16,8 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.quotaclaim import EVICTION_INDEX
 from apis.garden.v1beta1.quotas.budget import period_of
 from apis.garden.v1beta1.quotas.budget_use import uses_at
-from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope, ready_condition, selector_of
+from apis.garden.v1beta1.quotas.quota import ready_condition, selector_of
+from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE
 from apis.meta import metrics
 from apis.meta.storage.record import Record

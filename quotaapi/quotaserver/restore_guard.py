@@ -24,7 +24,7 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.claims import ClaimKind
 from admission.quota.charged_kind import Cost
-from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import decode
 from apis.garden.v1beta1.metering.claim_owners import is_metered
 from apis.garden.v1beta1.metering.quotaclaim import charged_of

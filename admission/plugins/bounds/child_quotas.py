@@ -29,16 +29,8 @@ from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.garden.v1beta1.common.fields import quota_of, some_names
-from apis.garden.v1beta1.quotas.quota import (
-    DIVIDE,
-    MAX_CHILDREN,
-    QUOTA,
-    Scope,
-    changes_selection,
-    is_moved,
-    parent_of,
-    selector_of,
-)
+from apis.garden.v1beta1.quotas.quota import QUOTA, changes_selection, is_moved, parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota_fields import DIVIDE, MAX_CHILDREN, Scope
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
 from apis.meta import field_errors

@@ -16,7 +16,7 @@ from admission.plugins.lookups import Accounts
 from admission.quota.model.views import BindingView, QuotaView, binding_view_of, quota_keys
 from apis.garden.storage_keys import object_key, split_object_key
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.resource import Resource
 
 

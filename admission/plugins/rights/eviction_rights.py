@@ -20,7 +20,8 @@ from admission.cluster_lookups import Rights
 from admission.plugins.lookups import QuotaTree
 from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.quotas.budget import EVICT, WhenSpent, declared_when_spent
-from apis.garden.v1beta1.quotas.quota import MAX_DEPTH, QUOTA, changes_selection, is_moved
+from apis.garden.v1beta1.quotas.quota import QUOTA, changes_selection, is_moved
+from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at

@@ -12,7 +12,8 @@ a binding from one new quota to the next. So only administrators may create such
 
 from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
-from apis.garden.v1beta1.quotas.quota import DIVIDE, QUOTA, is_moved, parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota import QUOTA, is_moved, parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota_fields import DIVIDE
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 

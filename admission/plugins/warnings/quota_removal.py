@@ -11,7 +11,8 @@ from admission.attributes import Attributes, CreateAttributes, is_terminating
 from admission.plugins.lookups import QuotaTree
 from admission.quota.model.views import QuotaView, budget_of
 from admission.quota.write_rules.protection import describe_users
-from apis.garden.v1beta1.quotas.quota import QUOTA, Scope
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.resource import Resource
 from apis.meta.values import Object
 

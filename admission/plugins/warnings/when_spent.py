@@ -12,7 +12,8 @@ from apis.garden.v1beta1.common.fields import Action, action_of
 from apis.garden.v1beta1.common.metric_names import CANONICAL, canonical_metric
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.quotas.budget import WhenSpent, budget_metrics, declared_when_spent
-from apis.garden.v1beta1.quotas.quota import QUOTA, Scope, selector_of
+from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.resource import Resource
 from apis.meta.unstructured import at
 from apis.meta.values import Object

@@ -15,7 +15,7 @@ from apis.garden.storage_keys import (
     quota_references_key,
     split_object_key,
 )
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 
 NAME_MAX = 253
 

@@ -14,7 +14,7 @@ from collections import Counter
 from collections.abc import Mapping, Set
 from enum import StrEnum
 
-from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, MAX_DEPTH
+from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN, MAX_DEPTH
 
 
 class Detachment(StrEnum):

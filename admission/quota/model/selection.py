@@ -61,7 +61,8 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
-from apis.garden.v1beta1.quotas.quota import QUOTA, Scope, parent_of
+from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.selectors import LabelSelector

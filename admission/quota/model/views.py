@@ -9,7 +9,8 @@ from apis.garden.v1beta1.common.fields import Action, action_of
 from apis.garden.v1beta1.gardener.secretbindings import allows_missing, secret_of
 from apis.garden.v1beta1.quotas.budget import WhenSpent, declared_when_spent, when_spent_of
 from apis.garden.v1beta1.quotas.period import Period
-from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
+from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.quotas.refusal_causes import NextSteps
 from apis.meta.storage.record import Record
 from apis.meta.types.units import NanoHours, Nanos

@@ -32,8 +32,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from admission.interface import InUseError, ObjectWrite
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
-from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.balances import Balances
 from admission.quota.ledgers.base import HIDDEN
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.charge_targets import (
     binding_ledger_of,
     charge_target,

@@ -7,8 +7,9 @@ bindings, such as a SecretBinding.
 from collections.abc import Mapping
 
 from admission.quota.dependencies import RequiredKeys
-from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.balances import Balances
 from admission.quota.ledgers.base import NamespaceLedger
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.charge_targets import ChargeTargets
 from admission.quota.model.selection import MAX_QUOTAS_TEXT, Resolution
 from admission.quota.model.usage import Usage

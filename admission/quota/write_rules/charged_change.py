@@ -14,7 +14,8 @@ from admission.interface import ObjectWrite
 from admission.quota.charged_kind import ChargedKind, Cost
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
 from admission.quota.history.refusal_records import Excess
-from admission.quota.ledgers.balances import Balances, QuotaAccount
+from admission.quota.ledgers.balances import Balances
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.refusal import refusal
 from admission.quota.model.usage import Usage, decode, difference, without_adjustments
 from admission.quota.model.view_cache import ViewCache

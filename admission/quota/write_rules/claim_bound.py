@@ -12,7 +12,7 @@ is always charged.
 
 from collections.abc import Iterable, Iterator
 
-from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY

@@ -17,7 +17,7 @@ They do apply if a tenant sends that report, as a Shoot's meter does.
 from collections.abc import Iterable, Iterator, Set
 from typing import Final
 
-from admission.quota.ledgers.balances import QuotaAccount
+from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import Usage, metrics_in
 from apis.garden.v1beta1.common.metric_names import count_names, is_fixed_name
 from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY

@@ -21,7 +21,8 @@ from admission.quota.model.division import Detachment
 from admission.quota.model.selection import Selectors
 from admission.quota.write_rules.charge_path import UnresolvedError
 from apis.garden.storage_keys import SELECTORS
-from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, MAX_DEPTH, parent_of
+from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN, MAX_DEPTH
 from apis.meta import field_errors
 
 _PROBLEMS: Final = {

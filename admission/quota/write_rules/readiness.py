@@ -17,7 +17,8 @@ from admission.quota.ledgers.balances import Balances
 from admission.quota.model.division import Detachment
 from admission.quota.model.selection import MAX_QUOTAS_TEXT
 from apis.garden.v1beta1.common.fields import ENFORCED, enforced_condition, some_names
-from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, MAX_DEPTH, READY, ready_condition
+from apis.garden.v1beta1.quotas.quota import ready_condition
+from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN, MAX_DEPTH, READY
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.times import format_rfc3339

@@ -3,8 +3,9 @@
 from dataclasses import replace
 from typing import Final
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun
+from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS
+from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from apis.meta.types.units import ZERO
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.model.periods import HOURS_PER_MONTH

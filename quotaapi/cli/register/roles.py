@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from admission.policy.registration.configuration_source import PLURALS
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE
-from apis.garden.v1beta1.quotas.quota import DIVIDE
+from apis.garden.v1beta1.quotas.quota_fields import DIVIDE
 from apis.garden.v1beta1.register import (
     API_GROUP,
     APPLIED_QUOTA,

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, canonical_name,
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
-from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED
 from apis.meta.storage.record import Charge, Record
 from apis.meta.types.quantity import NANOS, nanos_of, text_of

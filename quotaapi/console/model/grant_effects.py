@@ -11,15 +11,10 @@ run.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.common.amounts import (
-    in_one_unit,
-    metric_noun,
-    metric_title,
-    parsed_nanos,
-    readable,
-)
+from apis.garden.v1beta1.common.amounts import in_one_unit, parsed_nanos, readable
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
+from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.garden.v1beta1.quotas.budget import budget_metrics, unit_suffix
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota

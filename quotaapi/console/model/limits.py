@@ -21,7 +21,7 @@ from apis.garden.v1beta1.quotas.budget import (
 )
 from apis.garden.v1beta1.quotas.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.quotas.period import Period
-from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import Quantity, nano_hours_of, nanos_of
 from apis.meta.types.times import parse_rfc3339

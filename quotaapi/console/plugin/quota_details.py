@@ -7,7 +7,8 @@ from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, WhenSpent, when_spent_of
 from apis.garden.v1beta1.quotas.enforcement import enforcement_of
-from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import own_namespace

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from apis.garden.v1beta1.common.amounts import amount_phrase
 from apis.garden.v1beta1.common.fields import Action, some_names
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest

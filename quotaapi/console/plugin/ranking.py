@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, amount_phrase, metric_noun, rounded_parts
+from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
 from apis.garden.v1beta1.common.metric_names import (
     CLAIM_COUNT,
     COST,
@@ -23,6 +23,7 @@ from apis.garden.v1beta1.common.metric_names import (
     is_fixed_name,
     measured,
 )
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_noun
 from apis.meta.values import ReadOnlyObject
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.report_values import Amounts

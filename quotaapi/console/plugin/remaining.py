@@ -6,7 +6,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace

@@ -5,8 +5,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, rounded_parts
+from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, counts_as
+from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_QUOTA
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.exports import focus

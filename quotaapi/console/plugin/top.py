@@ -10,7 +10,7 @@ rankings aren't merged, because several quotas can cover the same objects.
 from dataclasses import dataclass, replace
 from typing import cast
 
-from apis.garden.v1beta1.common.amounts import metric_noun
+from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_OBJECT, BY_QUOTA, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from apis.garden.v1beta1.common.amounts import metric_noun
 from apis.garden.v1beta1.common.metric_names import counts_as
+from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.plugin.report import amount_text

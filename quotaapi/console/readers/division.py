@@ -12,7 +12,8 @@ from typing import TypeVar
 
 from apis.garden.v1beta1.common.amounts import PlainUnit, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.common.metric_names import canonical_name
-from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT, Scope, parent_of
+from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.garden.v1beta1.wire.usagereport import RawLimit

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from datetime import UTC, date, datetime, time
 from typing import Final
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_title, readable
+from apis.garden.v1beta1.common.amounts import PlainUnit, readable
 from apis.garden.v1beta1.common.fields import (
     METER_ONLY_WARNS,
     NO_LIMITS,
@@ -14,6 +14,7 @@ from apis.garden.v1beta1.common.fields import (
     quota_of,
 )
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.metric_nouns import metric_title
 from apis.garden.v1beta1.gardener.secretbindings import quotas_of
 from apis.garden.v1beta1.quotas.enforcement import enforcement_of
 from apis.garden.v1beta1.quotas.quotarequest import terms_text

@@ -11,9 +11,10 @@ from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from admission.quota.model.usage import encode
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, canonical_name
+from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.garden.v1beta1.metering.cluster_reports import reports_for

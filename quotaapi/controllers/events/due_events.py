@@ -17,7 +17,8 @@ from admission.quota.model.near_limit import reached_budgets
 from admission.shoots.budget_expiration import annotations_of, deadlines_of, expires_by_budget
 from apis.garden.v1beta1.common.fields import NEAR_LIMIT
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
-from apis.garden.v1beta1.quotas.quota import QUOTA, Scope
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED, PENDING
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import at, find_condition

@@ -34,7 +34,8 @@ from apis.garden.v1beta1.gardener.cloudprofile import CLOUD_PROFILE
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
-from apis.garden.v1beta1.quotas.quota import NOT_READY, QUOTA, READY, SELECTOR_INDEX, ready_condition
+from apis.garden.v1beta1.quotas.quota import NOT_READY, QUOTA, SELECTOR_INDEX, ready_condition
+from apis.garden.v1beta1.quotas.quota_fields import READY
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import at
 from apis.meta.values import Object

@@ -7,7 +7,7 @@ from typing import Any, Final, cast
 
 from admission.meter_pricing.limited_metrics import Quota, known_selector, limited_by, parse_quota
 from apis.garden.v1beta1.metering.meter import DENY, OBSERVE, WARN
-from apis.garden.v1beta1.quotas.quota import MAX_DEPTH
+from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import dict_at, list_at

@@ -19,7 +19,8 @@ from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.quotas.divisiblequota import DIVISIBLE_QUOTA, MAX_CHECKED
-from apis.garden.v1beta1.quotas.quota import DIVIDE, MAX_DEPTH, QUOTA, Scope
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota_fields import DIVIDE, MAX_DEPTH, Scope
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.registry import interpret, selection

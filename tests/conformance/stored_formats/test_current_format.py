@@ -31,7 +31,7 @@ from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.period import Period
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.storage.bases import base_key, missing_base, with_base
 from apis.meta.storage.record import HEADER_FIELDS, Record

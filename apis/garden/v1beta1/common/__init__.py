@@ -1,5 +1,5 @@
 """What several kinds share.
 
-metrics   metric_names, amounts, amount_validation
+metrics   metric_names, metric_nouns, amounts, amount_validation
 schemas   fields, label_selector, price_confirmation
 """

@@ -8,12 +8,11 @@ instead:
     money                     `money_text`                  1,234.50 EUR
     columns, charts, bills    `PlainUnit`                   1,200.5 under the heading "GiB hours"
 
-Amounts are passed either as strings or as integer nanos (units of 10^-9). `metric_title` and `metric_noun`
-return friendly names for the common metrics.
+Amounts are passed either as strings or as integer nanos (units of 10^-9).
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
@@ -21,12 +20,6 @@ from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import (
     COST,
-    DEVICES_OF_CLASS,
-    GAUDI,
-    NEURON,
-    TPU,
-    canonical_metric,
-    counts_as,
     format_of,
 )
 from apis.meta.types.quantity import NANOS, Format, Quantity, nanos_of, text_of
@@ -45,94 +38,6 @@ _DECIMALS = 3
 _CENT = NANOS // 100
 _MILLI = NANOS // 1000
 _FINEST_PRICE = NANOS // 10**6
-
-_NOUNS = {
-    COST: "cost",
-    "cpu": "CPUs",
-    "requests.cpu": "CPUs",
-    "limits.cpu": "CPU limits",
-    "memory": "memory",
-    "requests.memory": "memory",
-    "limits.memory": "memory limits",
-    "requests.storage": "storage",
-    "requests.ephemeral-storage": "ephemeral storage",
-    TPU: "TPUs",
-    NEURON: "Neuron devices",
-    GAUDI: "Gaudi devices",
-    "pods": "pods",
-    "count/pods": "pod objects",
-    "persistentvolumeclaims": "volumes",
-    "services": "services",
-    "services.loadbalancers": "load balancers",
-    "services.nodeports": "node ports",
-    "loadbalancer": "load balancers",
-    "machines": "machines",
-    "shoots": "clusters",
-    "quotaclaims": "claims",
-}
-_NOUNS_OF_CLASSES = {
-    DEVICES_OF_CLASS: "devices",
-    ".storageclass.storage.k8s.io/requests.storage": "storage",
-    ".storageclass.storage.k8s.io/persistentvolumeclaims": "volumes",
-}
-
-
-def metric_noun(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns a metric's friendly name for use inside a sentence, such as `GPUs` or `memory`.
-
-    If the metric has no friendly name, its real name is returned.
-
-    `among` lists the other metrics that are displayed. If one of them has the same friendly name, the real
-    name is added, as in `CPUs (requests.cpu)`.
-
-    `before` is a noun to append, which makes the name singular. For example, `before="budget"` gives
-    `GPU budget`.
-    """
-    name = canonical_metric(metric) or metric
-    noun, detail = _noun_and_class(name)
-    if not noun:
-        return f"{metric} {before}".rstrip()
-    others = {canonical_metric(other) or other for other in among} - {name}
-    if any(_noun_and_class(other) == (noun, detail) for other in others):
-        detail = name
-    noun = f"{noun.removesuffix('s')} {before}" if before else noun
-    return f"{noun} ({detail})" if detail else noun
-
-
-def metric_title(metric: str, among: Iterable[str] = (), before: str = "") -> str:
-    """Returns a metric's friendly name for a heading or label, such as `Memory`.
-
-    This is the capitalized form of `metric_noun`. If the metric has no friendly name, its real name is
-    returned without capitalizing it.
-    """
-    noun = metric_noun(metric, among, before)
-    is_known = _noun_and_class(canonical_metric(metric) or metric)[0]
-    return noun[0].upper() + noun[1:] if is_known else noun
-
-
-def amount_phrase(metric: str, amount: str, before: str = "") -> str:
-    """Returns `amount` followed by the metric's friendly name, as in `8 GPUs`, `1 pod` or `400 GPU hours`.
-
-    `amount` is already formatted. A metric without a friendly name is shown without its domain, so
-    example.com/licenses gives `5 licenses`.
-    """
-    noun = metric_noun(metric, before=before)
-    if amount == "1" and (noun != metric or metric in _NOUNS):
-        noun = noun.removesuffix("s")
-    return f"{amount} {noun.rpartition('/')[2] if noun.startswith(metric) else noun}"
-
-
-def _noun_and_class(metric: str) -> tuple[str, str]:
-    """Returns a canonical metric's friendly name and its device or storage class. Either may be empty.
-
-    For example, `storage.premium` gives ("storage", "premium").
-    """
-    for suffix, noun in _NOUNS_OF_CLASSES.items():
-        if metric.endswith(suffix):
-            return noun, metric.removesuffix(suffix)
-    if metric.startswith("storage.") and "/" not in metric:
-        return "storage", metric.removeprefix("storage.")
-    return "GPUs" if counts_as(metric, "gpu") else _NOUNS.get(metric, ""), ""
 
 
 @lru_cache(maxsize=1024)  # the rows of a table often repeat the same few amounts

@@ -17,7 +17,7 @@ from apis.garden.v1beta1.common.fields import (
 from apis.garden.v1beta1.quotas.budget import BUDGET, budget_status
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN
 from apis.garden.v1beta1.quotas.enforcement import ENFORCED_COLUMN, ENFORCED_REASON_COLUMN
-from apis.garden.v1beta1.quotas.quota import MAX_LIFETIME_DAYS, SCOPES
+from apis.garden.v1beta1.quotas.quota_fields import MAX_LIFETIME_DAYS, SCOPES
 from apis.garden.v1beta1.quotas.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import AGE, text_cell

@@ -9,11 +9,9 @@ There are two ways to say what a quota applies to:
 
 from collections.abc import Iterator
 from dataclasses import replace
-from enum import StrEnum
 
 from apis.garden.v1beta1.common.amount_validation import amount_errors
 from apis.garden.v1beta1.common.fields import (
-    ACTION,
     ACTION_COLUMN,
     ENFORCED,
     IN_USE,
@@ -21,33 +19,33 @@ from apis.garden.v1beta1.common.fields import (
     PROTECTED,
     STATUS,
     metric_name_errors,
-    metric_quantities,
     protection_index,
-    quota_reference,
     usage_text,
 )
-from apis.garden.v1beta1.common.label_selector import label_selector, selector_errors
-from apis.garden.v1beta1.common.metric_names import describe_metrics
+from apis.garden.v1beta1.common.label_selector import selector_errors
 from apis.garden.v1beta1.quotas.budget import (
-    BUDGET,
     budget_errors,
     budget_metrics,
-    budget_status,
     eviction_errors,
     limited_metrics,
 )
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.quotas.enforcement import ENFORCED_COLUMN, ENFORCED_REASON_COLUMN
+from apis.garden.v1beta1.quotas.quota_fields import (
+    QUOTA_SPEC,
+    QUOTA_STATUS,
+    READY,
+    Scope,
+)
 from apis.garden.v1beta1.quotas.quota_warnings import quota_warnings
 from apis.garden.v1beta1.quotas.summary_cells import HIGHEST_USAGE_COLUMN
-from apis.group import GARDEN_V1BETA1, GROUP
+from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
 from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
-from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
+from apis.meta.schema.structural import Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, find_condition, own_namespace, text_at
@@ -59,154 +57,12 @@ _BUDGET = "spec.budget.metrics"
 
 _SELECTOR = "spec.namespaceSelector"
 
-
-class Scope(StrEnum):
-    """The values of `spec.scope`, which says who shares the limits of a quota."""
-
-    PROJECT = "project"
-    SECRET = "secret"  # noqa: S105 -- the name of a scope
-    SHARED = "shared"
-
-    @property
-    def has_total(self) -> bool:
-        """Whether the limits apply to the total across all namespaces, rather than to each namespace separately."""
-        return self is not Scope.PROJECT
-
-    @property
-    def is_requestable(self) -> bool:
-        """Whether a QuotaRequest can raise the limits and budget of a quota with this scope."""
-        return self is not Scope.SECRET
-
-
-SCOPES = tuple(scope.value for scope in Scope)
-
-READY = "Ready"
-"""The condition that reports whether a Quota's selector has been applied to all namespaces. Only the server sets it."""
-
 NOT_READY = "NotReady"
 SELECTOR_INDEX = "selector"
 """The name of the watch cache index that finds the quotas with a namespace selector, under READY or NOT_READY."""
 
 PARENT_INDEX = "parent"
 """The name of the watch cache index that finds a quota's children by the parent's `namespace/name`."""
-
-DIVIDE = "divide"
-"""The RBAC verb that a user needs on a quota to create its children and to change their selectors."""
-
-MAX_CHILDREN = 100
-MAX_DEPTH = 3
-"""The maximum number of levels in a tree of quotas, including the top-level quota."""
-
-MAX_LIFETIME_DAYS = 36_500
-"""The maximum cluster lifetime, a hundred years. It keeps expiration dates within the range that every client
-can parse.
-"""
-
-DEFAULT_WARN_AT_PERCENT = 80
-
-NEAR_LIMIT_DOC = (
-    f"The server sets `{NEAR_LIMIT}` to True while usage or spending is at or above "
-    "`warnAtPercent` of a limit or budget."
-)
-
-_SPEC = Struct(
-    doc="The limits, the budget, and the namespaces that they apply to.",
-    fields={
-        "scope": String(
-            doc="How the limits are shared. With `shared`, they apply to all selected namespaces "
-            "together. With `project`, they apply to each namespace separately, whether it is "
-            "selected or has a binding. With `secret`, which is only for Gardener, they apply to "
-            "the total of all Shoots and claims whose bindings refer to this quota.",
-            enum=SCOPES,
-            immutable=True,
-        ),
-        "namespaceSelector": label_selector(
-            "Selects the namespaces that this quota applies to, by their labels. An empty "
-            "selector (`{}`) selects all namespaces. It is required for scope `shared`, and not "
-            "allowed for scope `secret`. Bindings cannot refer to a quota that has a selector. "
-            "After the quota is created, you can change the selector, but you cannot add or "
-            "remove it. To set it, you need permission to update quotas in all namespaces or, for "
-            f"a child quota, the `{DIVIDE}` verb on the parent."
-        ),
-        "parentRef": quota_reference(
-            "Makes this quota a child of another quota. The parent must have scope `shared` and "
-            "be in a different namespace; it doesn't have to exist yet. A child quota needs a "
-            "`namespaceSelector`, and applies only to namespaces that all of its ancestors also "
-            f"select. The ancestors' limits still apply. A quota can have up to {MAX_CHILDREN} "
-            f"children, and a tree of quotas up to {MAX_DEPTH} levels. To add, change or remove "
-            "the parent later, you need permission to update quotas in all namespaces, and the new "
-            "parent must exist. The quota keeps its spending and its grants.",
-            immutable=False,
-        ),
-        "metrics": metric_quantities(
-            "The maximum usage at any one time, by metric. A metric that is not listed is "
-            "unlimited, and a limit of 0 allows no usage. Required unless the quota has a budget. "
-            f"The available metrics are {describe_metrics()}. Shoots are counted at their maximum "
-            "number of machines. A null value is rejected, except in a merge patch, where it "
-            "removes the metric."
-        ),
-        "budget": BUDGET,
-        "action": ACTION,
-        "clusterLifetimeDays": Integer(
-            doc="The number of days after which a Shoot is deleted, counted from its creation. If "
-            "not set, Shoots are not deleted automatically. Each new Shoot gets its deadline in "
-            f"the annotation shoot.{GROUP}/expirationTimestamp. Users can change the annotation "
-            "to any time within the lifetime, and a quota owner can choose any "
-            "time. A new or shorter lifetime also applies to existing Shoots, but they are kept "
-            "for at least a day (`--lifetime-grace`). A longer lifetime does not change their "
-            "expiration, but lets users postpone it.",
-            minimum=1,
-            maximum=MAX_LIFETIME_DAYS,
-        ),
-        "machineTypes": ListOf(
-            doc="The machine types that Shoots may use. If not set, they may use every type in their CloudProfile.",
-            items=String(doc="The name of a machine type.", min_length=1),
-            semantics=ListType.SET,
-        ),
-        "contact": String(
-            doc="The person or team to contact about this quota, such as a name, an email address "
-            "or a chat channel. Users see it in the AppliedQuota and in refusals. It is also "
-            "added as a label to alerts about the quota's limits, budget and quota requests.",
-            max_length=256,
-        ),
-        "warnAtPercent": Integer(
-            doc=f"The percentage of a limit or budget at which the {NEAR_LIMIT} condition becomes "
-            "True, and API requests that increase usage start to get a warning. Defaults to "
-            f"{DEFAULT_WARN_AT_PERCENT}.",
-            minimum=1,
-            maximum=100,
-        ),
-    },
-    required=("scope",),
-)
-
-_STATUS = Struct(
-    doc="The current usage. The server updates it in the same transaction that creates, changes "
-    "or deletes a QuotaClaim or a Shoot.",
-    fields={
-        "hard": metric_quantities(
-            "The effective limits: `spec.metrics` plus the amounts granted through QuotaRequests."
-        ),
-        "used": metric_quantities(
-            "The total usage of all namespaces, for scope `shared` or `secret`. For scope "
-            "`project`, see the QuotaUsage in each namespace."
-        ),
-        "budget": budget_status(
-            "The total spending of all namespaces as of the last update, for scope `shared` or "
-            "`secret`. For scope `project`, see the QuotaUsage in each namespace."
-        ),
-        "observedGeneration": Integer(doc="The metadata.generation that `hard` is based on.", minimum=0),
-        "conditions": conditions(
-            f"The conditions of the quota. {NEAR_LIMIT_DOC} For scope `project`, that condition "
-            "is on each namespace's QuotaUsage instead. If the quota has a selector, the server "
-            f"also sets `{READY}` and `{ENFORCED}`. `{READY}` is True once the current selector "
-            "has been applied to all namespaces, and False while a child quota selects nothing "
-            f"because of its `parentRef`. `{ENFORCED}` is False if an API request that exceeds a "
-            "limit would not be refused, for example because a Meter is missing. Other "
-            "controllers can add their own conditions."
-        ),
-    },
-)
 
 
 def selector_of(quota: ReadOnlyObject | None) -> Object | None:
@@ -367,7 +223,7 @@ QUOTA = Resource(
             doc="A Quota sets limits and a budget for a group of namespaces, either for all of "
             "them together or for each one separately. It applies to pods and other metered "
             "objects, to QuotaClaims, and to trial clusters.",
-            fields={"spec": _SPEC, "status": _STATUS},
+            fields={"spec": QUOTA_SPEC, "status": QUOTA_STATUS},
             required=("spec",),
         )
     ),

@@ -11,7 +11,7 @@ from apis.garden.v1beta1.common.amount_validation import amount_errors
 from apis.garden.v1beta1.common.fields import metric_name_errors, metric_quantities
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.quotas.budget import additional_budget, budget_errors, budget_metrics
-from apis.garden.v1beta1.quotas.quota import MAX_LIFETIME_DAYS
+from apis.garden.v1beta1.quotas.quota_fields import MAX_LIFETIME_DAYS
 from apis.garden.v1beta1.quotas.quotarequest import raises_nothing, terms_text
 from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, GRANTED, phase_fields
 from apis.meta import field_errors

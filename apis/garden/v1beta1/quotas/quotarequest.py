@@ -22,7 +22,7 @@ from apis.garden.v1beta1.quotas.budget import (
     budget_metrics,
     spending_text,
 )
-from apis.garden.v1beta1.quotas.quota import MAX_LIFETIME_DAYS
+from apis.garden.v1beta1.quotas.quota_fields import MAX_LIFETIME_DAYS
 from apis.garden.v1beta1.quotas.quotarequest_conditions import (
     DENIED,
     EXPIRED,

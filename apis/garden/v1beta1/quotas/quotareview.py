@@ -10,7 +10,7 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.garden.v1beta1.quotas.budget import budget_status
-from apis.garden.v1beta1.quotas.quota import SCOPES
+from apis.garden.v1beta1.quotas.quota_fields import SCOPES
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
 from apis.meta.columns import text_cell

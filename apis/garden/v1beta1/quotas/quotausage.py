@@ -13,7 +13,7 @@ from apis.garden.v1beta1.common.fields import (
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import budget_status
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
-from apis.garden.v1beta1.quotas.quota import NEAR_LIMIT_DOC, SCOPES
+from apis.garden.v1beta1.quotas.quota_fields import NEAR_LIMIT_DOC, SCOPES
 from apis.garden.v1beta1.quotas.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import AGE, text_cell

@@ -8,9 +8,10 @@ from collections.abc import Iterator, Mapping
 from datetime import datetime
 from typing import Any, Final
 
-from apis.garden.v1beta1.common.amounts import amount_phrase, parsed_nanos
+from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.fields import amount_text
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, OTHER_ACCELERATORS, counts_as
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase
 from apis.garden.v1beta1.quotas.budget_use import uses_at
 from apis.meta.resource import Column
 from apis.meta.unstructured import dict_at, text_at

@@ -14,7 +14,6 @@ from enum import IntEnum, StrEnum, auto
 from typing import Final
 from urllib.parse import urlencode
 
-from apis.garden.v1beta1.common.amounts import amount_phrase, metric_title
 from apis.garden.v1beta1.common.fields import (
     CANNOT_EVICT,
     METER_ONLY_WARNS,
@@ -24,11 +23,12 @@ from apis.garden.v1beta1.common.fields import (
     some_names,
 )
 from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_title
 from apis.garden.v1beta1.gardener.secretbindings import quotas_of, secret_of
 from apis.garden.v1beta1.metering.cluster_reports import reports_for
 from apis.garden.v1beta1.metering.meter_status import HIBERNATED, ready_condition
 from apis.garden.v1beta1.quotas.budget import WhenSpent, when_spent_of
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.meter import RawMeter

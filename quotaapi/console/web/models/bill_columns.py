@@ -4,8 +4,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from decimal import Decimal
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_title
+from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.metric_nouns import metric_title
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA, BY_WORKLOAD
 from quotaapi.console.model.bill_values import Bill, BillRow, Correction
 from quotaapi.console.model.line_items import LineItem, quantity_decimals

@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, metric_title
+from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import (
     COST,
     OTHER_ACCELERATORS,
@@ -16,6 +16,7 @@ from apis.garden.v1beta1.common.metric_names import (
     counts_as,
     measured,
 )
+from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.model.charged import CLUSTER, ChargedObject
 from quotaapi.console.readers.object_reader import ChargedObjects

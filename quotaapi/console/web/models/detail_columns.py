@@ -5,8 +5,9 @@ from datetime import date, timedelta
 from decimal import Decimal
 from functools import partial
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, amount_phrase, metric_title
+from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_title
 from apis.meta.types.times import format_rfc3339
 from quotaapi.console.model.fullness import Fullness
 from quotaapi.console.model.usage_values import UsageRow

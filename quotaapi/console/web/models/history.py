@@ -12,8 +12,9 @@ from datetime import date, timedelta
 from typing import Final
 
 from admission.quota.model.spending import added
-from apis.garden.v1beta1.common.amounts import GIBI, PlainUnit, metric_title, rounded_parts
+from apis.garden.v1beta1.common.amounts import GIBI, PlainUnit, rounded_parts
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.metric_nouns import metric_title
 from apis.garden.v1beta1.quotas.budget import unit_suffix
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, NanoHours

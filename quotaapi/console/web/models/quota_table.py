@@ -14,8 +14,9 @@ from decimal import Decimal
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_noun, metric_title, rounded_parts
+from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
 from apis.garden.v1beta1.common.metric_names import COST, counts_as, measured
+from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawQuota

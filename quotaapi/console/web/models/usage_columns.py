@@ -7,7 +7,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter
 
-from apis.garden.v1beta1.common.amounts import PlainUnit, metric_title
+from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.metric_nouns import metric_title
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.unstructured import text_at
 from quotaapi.console.model.limits import AppliedLimit

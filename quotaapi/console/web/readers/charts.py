@@ -15,7 +15,7 @@ from typing import Final
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.quotas.budget import period_of as budget_period
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuotaSpec, RawAppliedQuota, RawQuota
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import ZERO, NanoHours

@@ -5,7 +5,7 @@ The views that show limits display this breakdown.
 
 from collections.abc import Sequence
 
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.reports.groupings import LABEL_PREFIX
 from apis.meta.types.names import label_key, label_value
 from quotaapi.console.client.calls import if_readable

@@ -16,7 +16,7 @@ from typing import cast
 from aiohttp import web
 
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_of, secret_of
-from apis.garden.v1beta1.quotas.quota import Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import own_namespace

@@ -13,7 +13,8 @@ from aiohttp import web
 
 from apis.garden.v1beta1.common.fields import Action, action_of
 from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, EVICT
-from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject

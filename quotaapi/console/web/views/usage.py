@@ -10,7 +10,8 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.budget import limited_metrics
-from apis.garden.v1beta1.quotas.quota import Scope, parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import own_namespace

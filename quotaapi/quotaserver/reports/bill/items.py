@@ -14,8 +14,9 @@ from typing import Final
 
 from admission.quota.model.books import Day
 from admission.quota.model.line_items import LineItem
-from apis.garden.v1beta1.common.amounts import decimal_text, is_size, metric_noun, metric_title
+from apis.garden.v1beta1.common.amounts import decimal_text, is_size
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.garden.v1beta1.reports.bill import MAX_NAMED_ROWS, OTHER
 from apis.garden.v1beta1.reports.groupings import BY_CLUSTER
 from apis.garden.v1beta1.wire.bill import RawRowItem

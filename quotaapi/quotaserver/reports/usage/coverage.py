@@ -24,7 +24,8 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.quotas.quota import MAX_DEPTH, PARENT_INDEX, QUOTA, Scope
+from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA
+from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH, Scope
 from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.meta.storage.record import Record

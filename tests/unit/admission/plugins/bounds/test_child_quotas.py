@@ -1,6 +1,6 @@
 """What the writer of a parent or a child is told, and what is kept from one who may not divide the parent."""
 
-from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN
+from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.department import Department

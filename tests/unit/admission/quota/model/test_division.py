@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from admission.quota.model.selection import MAX_CHILD_QUOTAS, Selectors
 from apis.garden.storage_keys import object_key, split_object_key
-from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN
+from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN
 from apis.meta.storage.record import NO_HEADER, Record, encode_body
 from apis.meta.values import Object
 from tests.helpers.objects.builders import a_quota

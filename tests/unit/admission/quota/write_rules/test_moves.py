@@ -5,7 +5,8 @@ import pytest
 from admission.attributes import UpdateAttributes
 from admission.plugins.rights.namespace_selectors import NamespaceSelectors
 from admission.quota.write_rules.charge_path import UnresolvedError
-from apis.garden.v1beta1.quotas.quota import MAX_CHILDREN, QUOTA
+from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from tests.helpers.in_process.quota_simulator import QuotaSimulator

@@ -4,14 +4,9 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.common.amounts import (
-    in_one_unit,
-    metric_noun,
-    metric_title,
-    readable,
-    shown_amount,
-)
+from apis.garden.v1beta1.common.amounts import in_one_unit, readable, shown_amount
 from apis.garden.v1beta1.common.fields import amounts_text, usage_text
+from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.garden.v1beta1.register import BY_KIND, SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import Quantity, nanos_of

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.model.usage import decode
-from apis.garden.v1beta1.quotas.quota import DEFAULT_WARN_AT_PERCENT
+from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding.codec import decode_yaml_stream
 from apis.meta.types.names import dns1123_label
