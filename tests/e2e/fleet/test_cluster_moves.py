@@ -37,6 +37,9 @@ pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.timeout(1800)
 OLD_COMMIT = "75af9a6e"
 """The last version in which the clusters were entries in each Meter's status."""
 
+OLD_SET_CLOCK = "tests.harness.set_clock"
+"""The module of `SetClock` in that commit."""
+
 COUNT = "count/podtemplates"
 SHOP = {"kubernetes.io/metadata.name": "shop"}
 
@@ -122,8 +125,8 @@ def a_hub(kube_bin: Path, directory: Path) -> Iterator[Hub]:
 def spend_in_the_past(checkout: Path, directory: Path, etcd_url: str) -> None:
     """Lets the old version create the quota and bill 240 to it, two and three days ago."""
     clock = SetClock(directory / "clock", utc_now() - timedelta(3))
-    _, module, *arguments = clock.program()
-    program = *old_program(checkout, module), *arguments
+    _, _, *arguments = clock.program()
+    program = *old_program(checkout, OLD_SET_CLOCK), *arguments
     quota = a_quota(namespace="shop", scope="shared", metrics={COUNT: "2"}, selects=SHOP)
     quota["spec"]["budget"] = {"metrics": {"cost": "1000"}, "period": "Once"}
     with ServerProcess(directory / "past", etcd_servers=etcd_url, program=program) as server:
