@@ -9,9 +9,13 @@ to price objects.
     functions        the CEL functions that Meters can use in addition to the ones in admission policies
     pod_resources    the requests and limits of a pod, as core ResourceQuota counts them
     volume_claims    the same for a PersistentVolumeClaim
+    services         the same for a Service
     resource_claims  the same for a ResourceClaim
     gpu_slices       the fraction of a GPU that a MIG instance or a time slice counts as
     price_list       the cost of those amounts at a Meter's prices
+    price_change     estimates what the running objects would cost at other prices
+    claim_items      converts the parts of a cost to and from a claim's line items
     charged_metrics  the metrics that a Meter can charge
+    limited_metrics  the metrics that have a limit or a budget in some quota
     quote            tells the kubectl plugin how much a dry run would be charged
 """

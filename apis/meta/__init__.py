@@ -4,12 +4,16 @@ values.py            the type of JSON objects, GroupVersion, and the decorator f
 unstructured.py      access to nested fields in objects of any shape
 backoff.py           delays between retries
 clock.py             the wall clock
+token_bucket.py      a rate limit that can be overdrawn
+connections.py       detection of connections that have fallen silent
+metrics.py           Prometheus metrics with a stability level
 encoding/            JSON and YAML
 field_errors.py      validation errors, like field.Error
 go_format.py         formatting values in messages as Go does
 types/               quantities, times, names and selectors
 schema/              structural schemas, with pruning, defaulting and validation
 resource.py          the declaration of a kind
+api_group.py         the declaration of an API group
 errors.py            StatusError and metav1.Status
 structured_merge/    field sets and merge types, like structured-merge-diff
 fieldmanager/        server-side apply and managedFields
@@ -18,6 +22,7 @@ storage/             the record and transaction types that storage and admission
 columns.py           table columns that many kinds share
 table.py             Tables for `kubectl get`
 trace.py             timings and audit annotations for the current request
+request_cost.py      what the current request costs, for the request limits
 user.py              the user who made a request
 openapi/             OpenAPI v2 and v3
 """

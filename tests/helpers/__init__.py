@@ -11,4 +11,6 @@ network      ports, certificates, and proxies that lose or delay traffic
 meter        runs the meter, and predicts what it should charge
 kubernetes   runs a real Kubernetes control plane, and acts as its users
 ui           runs the web UI, and reads its pages with or without a browser
+
+Any test can use `background`, `documented`, `facts`, `pace`, `status_errors` and `waiting`.
 """

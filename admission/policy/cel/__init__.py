@@ -6,6 +6,7 @@ This package knows nothing about API requests and does no I/O. It consists of:
     compiler    compiles the tree into closures; `macros` handles the calls that bind variables
     library     defines the functions and operators, each with its cost
     evaluation  keeps the state of an evaluation and enforces its cost limit
+    datatypes   represents CEL values in Python
 
 Expressions run on objects that clients control. To limit the work that a client can cause, every step is
 charged a cost before it runs. The cost is proportional to the step's worst-case time and memory. JSON values

@@ -73,7 +73,7 @@ class SubjectAccessReviewAuthorizer:
         return await self._decide(user, attributes.verb, path, target)
 
     async def may(self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
-        """Returns whether the user may perform `verb` on an object. Implements `admission.plugins.lookups.Rights`."""
+        """Returns whether the user may perform `verb` on an object. Implements `admission.cluster_lookups.Rights`."""
         if MASTERS in user.groups:
             return True
         version = "v1" if not group else "v1beta1"

@@ -12,6 +12,7 @@ which the components depend on each other, and a check that depends on a broken 
     serving_checks   the servers, the API, the meter, its webhook and the Jobs
     cluster_checks   a member's connection to its hub, and the hub's MeteredClusters
     setting_checks   Meters, prices, quotas and policies
+    device_checks    GPUs and other devices that teams could use for free
     dependencies     finds the namespaces that quotaapi depends on
     command          orders the checks, and prints the result
 """
