@@ -2,6 +2,7 @@
 
 import pytest
 
+from quotaapi.cli.kubectl_quota import main
 from tests.helpers.clients.kubectl import rows
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding
@@ -36,11 +37,18 @@ def test_a_misplaced_list_of_machine_types_is_answered_with_its_field(kubectl, t
     assert "machineTypes" in kubectl.error("create", "-f", "-", objects=[team | {"spec": team["spec"] | spec}])
 
 
-def test_a_deleted_quota_is_shown_as_enforced_and_terminating_while_it_is_bound(kubectl, team, namespace) -> None:
+def test_a_deleted_quota_is_shown_as_enforced_and_terminating_while_it_is_bound(
+    kubectl, team, namespace, capsys
+) -> None:
+    def shown_by_plugin() -> str:
+        assert main([f"--kubeconfig={kubectl.server.data_dir}/admin.kubeconfig", "show", f"{namespace}/team"]) == 0
+        return " ".join(capsys.readouterr().out.split())
+
     binding = a_binding(namespace=namespace)
     binding["quotas"] = [{"namespace": namespace, "name": "team"}]
     binding["secretRef"]["namespace"] = namespace
     kubectl.output("create", "-f", "-", objects=[team, binding])
+    assert "Terminating" not in shown_by_plugin()
 
     kubectl.output("delete", "squota", "team", "--wait=false")
 
@@ -48,3 +56,4 @@ def test_a_deleted_quota_is_shown_as_enforced_and_terminating_while_it_is_bound(
     [applied] = rows(kubectl.output("get", "appliedquotas"))
     assert (quota["ENFORCED"], applied["ENFORCED"]) == ("True", "True")
     assert "Terminating" in quota["AGE"]
+    assert mentions(shown_by_plugin(), "Status Terminating", "Enforced True")

@@ -36,6 +36,7 @@ def test_any_resource_can_be_counted(name: str) -> None:
         (a_meter(action="Audit"), "spec.action: Unsupported value", ["Deny", "Observe", "Warn"]),
         (a_meter(namespaceSelector=None), "spec.namespaceSelector: Required", []),
         (a_meter(namespaceSelector={"team": "blue"}), "spec.namespaceSelector", ["matchLabels"]),
+        (a_meter(prices=[{"metric": "limit.cpu", "perHour": "1"}]), "spec.prices[0].metric", ["limits.cpu"]),
     ],
 )
 def test_a_meter_that_cannot_work_is_refused(meter: Object, start: str, facts: list[str]) -> None:

@@ -123,6 +123,12 @@ async def test_one_refusal_lists_every_fault() -> None:
     ]
 
 
+async def test_the_warning_about_a_misspelled_field_of_the_metadata_names_the_right_one() -> None:
+    written = await Rig().create(quota(anotations={"a": "b"}))
+
+    assert written.warnings == ('unknown field "metadata.anotations" (did you mean "annotations"?)',)
+
+
 async def test_unknown_fields_are_dropped_with_a_warning() -> None:
     rig = Rig()
 
