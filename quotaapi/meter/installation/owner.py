@@ -10,6 +10,7 @@ Unlike a Helm hook, this can't make an uninstallation fail or wait.
 """
 
 import logging
+import time
 from typing import Final
 
 from quotaapi.kube.api_client import KubeClient
@@ -20,6 +21,12 @@ from quotaapi.kube.objects import owner_references
 _log = logging.getLogger(__name__)
 
 _CLUSTER_ROLES: Final = "/apis/rbac.authorization.k8s.io/v1/clusterroles"
+
+_MAX_AGE_SECONDS: Final = 60
+"""How long a deletion counts after the watch has ended.
+
+The role and the account may have been created again since, and other replicas may be using the claims.
+"""
 
 
 class Owner:
@@ -45,7 +52,8 @@ class Owner:
             return await owner_references(self._cluster, self._name) is None
         except KubeError as error:
             saw_deletion = self._informer.synced.is_set() and not any(self._informer.values.values())
-            if saw_deletion and isinstance(error, (Forbidden, Unauthorized)):
+            is_recent = time.monotonic() - self._informer.heard_at < _MAX_AGE_SECONDS
+            if saw_deletion and is_recent and isinstance(error, (Forbidden, Unauthorized)):
                 return True
             _log.warning("keeping the claims, because the ClusterRole named by --owner cannot be read: %s", error)
             return False

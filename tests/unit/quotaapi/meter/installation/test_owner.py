@@ -1,8 +1,9 @@
 """A meter that can't read its owner only counts as uninstalled if it has seen the owner's deletion."""
 
 import asyncio
+import time
 from collections.abc import AsyncIterator
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 
@@ -15,16 +16,17 @@ ROLE = {"metadata": {"name": "owner", "resourceVersion": "1"}}
 
 
 @pytest.mark.parametrize(
-    ("events", "error", "is_gone"),
+    ("events", "error", "seconds_later", "is_gone"),
     [
-        pytest.param(["DELETED"], Unauthorized, True, id="without its account"),
-        pytest.param(["DELETED"], Forbidden, True, id="without its roles"),
-        pytest.param([], Unauthorized, False, id="a force-deleted pod"),
-        pytest.param(["DELETED", "ADDED"], Unauthorized, False, id="installed again"),
-        pytest.param(["DELETED"], KubeUnavailable, False, id="cut off"),
+        pytest.param(["DELETED"], Unauthorized, 5, True, id="without its account"),
+        pytest.param(["DELETED"], Forbidden, 5, True, id="without its roles"),
+        pytest.param([], Unauthorized, 5, False, id="a force-deleted pod"),
+        pytest.param(["DELETED", "ADDED"], Unauthorized, 5, False, id="installed again"),
+        pytest.param(["DELETED"], KubeUnavailable, 5, False, id="cut off"),
+        pytest.param(["DELETED"], Unauthorized, 600, False, id="perhaps replaced since"),
     ],
 )
-async def test_a_refusal_alone_is_not_enough(events, error, is_gone) -> None:
+async def test_a_refusal_alone_is_not_enough(events, error, seconds_later, is_gone) -> None:
     delivered = asyncio.Event()
 
     async def watch(_path: str, **_options: object) -> AsyncIterator[Object]:
@@ -42,4 +44,5 @@ async def test_a_refusal_alone_is_not_enough(events, error, is_gone) -> None:
         await delivered.wait()
         watching.cancel()
 
-    assert await owner.is_gone() == is_gone
+    with patch("time.monotonic", return_value=time.monotonic() + seconds_later):
+        assert await owner.is_gone() == is_gone
