@@ -8,6 +8,7 @@ stores them, so the answer follows from the spec.
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import (
+    CANNOT_EVICT,
     ENFORCED,
     NO_LIMITS,
     NO_METER_NEEDED,
@@ -19,6 +20,7 @@ from apis.garden.v1beta1.common.fields import (
     some_names,
 )
 from apis.garden.v1beta1.common.metric_names import CANONICAL, CLAIM_COUNT, canonical_name
+from apis.garden.v1beta1.quotas.budget import is_evicting
 from apis.meta.resource import Column
 from apis.meta.unstructured import at, dict_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -54,10 +56,15 @@ def _verdict_from_spec(quota: ReadOnlyObject) -> tuple[str, str, str]:
         return "False", NO_LIMITS, "the quota has no limit or budget"
     if not is_denying(quota):
         return "False", QUOTA_ONLY_WARNS, WARN_MESSAGE
+    if is_evicting(quota):
+        return "False", CANNOT_EVICT, "pods inside Shoots are never evicted: set whenSpent to Deny or Expire"
     if others := {name for name in metrics if not is_known(canonical_name(name), _COUNTED_BY_SERVER)}:
         message = f"{some_names(others)} can only be limited if a Shoot's meter or another client claims the usage"
         return "Unknown", COUNTED_BY_CLIENTS, message
-    return "True", NO_METER_NEEDED, "the server checks all Shoots and QuotaClaims whose bindings list this quota"
+    message = "the server checks all Shoots and QuotaClaims whose bindings list this quota"
+    if "loadbalancer" in map(canonical_name, metrics):
+        message += ", but load balancers that are created inside a Shoot are only limited while its meter refuses them"
+    return "True", NO_METER_NEEDED, message
 
 
 ENFORCED_COLUMN: Final = Column(

@@ -202,6 +202,7 @@ def test_a_ledger_shows_what_is_used_and_where_it_is_limited() -> None:
         ({"budget": {"metrics": {"cost": "1"}}}, ("True", "NoMeterNeeded")),
         ({"metrics": {"cpu": "1"}, "action": "Warn"}, ("False", "QuotaOnlyWarns")),
         ({}, ("False", "NoLimits")),
+        ({"budget": {"metrics": {"cost": "1"}, "whenSpent": "Evict"}}, ("False", "CannotEvict")),
         ({"metrics": {"cpu": "1", "pvc.premium": "1Gi"}}, ("Unknown", "CountedByClients")),
         ({"metrics": {"requests.cpu": "1"}}, ("Unknown", "CountedByClients")),
     ],
