@@ -392,6 +392,12 @@ rules:
   verbs:
   - update
   - patch
+- apiGroups:
+  - garden.sapcloud.io
+  resources:
+  - tenantlimits
+  verbs:
+  - bypass
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -87,10 +87,11 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         # Bind this role with a RoleBinding in the namespace that contains a department's child quotas.
         _role(f"{name}:department-admin", _department_admin_rules()),
         _role(f"{name}:claimant", (*_readable([APPLIED_QUOTA, QUOTA_CLAIM]), *_writable("claimant"))),
-        # Amounts that are written to a claim's status are charged regardless of any limits.
+        # Amounts that are written to a claim's status are charged regardless of any limits. Without the exemption,
+        # which needs a ClusterRoleBinding, a team could avoid that by filling its space for claims.
         _role(
             f"{name}:claim-observer",
-            (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")),),
+            (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")), exemption),
         ),
         # A Shoot's meter only has this role in one namespace, so it isn't exempt.
         _role(f"{name}:meter", (*_meter_rules(), exemption)),

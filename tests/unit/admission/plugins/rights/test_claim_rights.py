@@ -36,6 +36,7 @@ SHARED_METER = UserInfo("east", ())
 WEST = UserInfo("west", ())
 NARROWED = UserInfo("east, elsewhere", ())
 SHOOT_METER = UserInfo("dev", ())
+GLOBAL_OBSERVER = UserInfo("global-observer", ())
 OPERATOR = UserInfo("operator", ())
 PLAIN = a_claim(namespace=NAMESPACE)
 EMPTY = a_claim(metrics={}, namespace=NAMESPACE)
@@ -62,6 +63,7 @@ RBAC = [
     a_role_binding(CLAIMANT, "quotaapi:claimant"),
     a_role_binding(OBSERVER, "quotaapi:claimant"),
     a_role_binding(OBSERVER, "quotaapi:claim-observer"),
+    a_role_binding(GLOBAL_OBSERVER, "quotaapi:claim-observer", ""),
     a_role_binding(OPERATOR, "quotaapi:operator", ""),
 ]
 
@@ -246,6 +248,7 @@ async def test_the_number_of_a_tenants_claims_is_bounded_unless_a_meter_keeps_th
     metered["metadata"]["name"] = "metered.pod"
 
     await full.validate(CreateAttributes(*common, OPERATOR, PLAIN, dry_run=True))
+    await full.validate(CreateAttributes(*common, GLOBAL_OBSERVER, PLAIN, dry_run=True))
     await full.validate(CreateAttributes(*common, SHOOT_METER, metered, dry_run=True))
     for tenant in (CLAIMANT, OBSERVER):
         with raises_status(403, 500, "--max-objects-per-namespace"):
