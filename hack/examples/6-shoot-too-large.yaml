@@ -1,4 +1,4 @@
-# Exceeds the project's quota: up to 2 large machines need 16 cpu, but only 12 of 20 are left.
+# Up to 2 large machines, which count as 16 cpu. That is more than the example quotas have left.
 apiVersion: garden.sapcloud.io/v1beta1
 kind: Shoot
 metadata:
