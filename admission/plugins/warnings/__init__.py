@@ -2,4 +2,6 @@
 
 quotas   enforcement, exceeded_limits, quota_removal, when_spent
 prices   price_changes, unknown_types
+
+Warnings that depend only on the object itself are beside its kind, as in `apis.garden.v1beta1.quotas.quota_warnings`.
 """
