@@ -73,7 +73,11 @@ def test_a_member_joins_rotates_its_token_and_leaves(bare_node: Node, shell: She
 
     run(shell, commands("revoke-all"))
     until(lambda: mentions(shell("quotaapi doctor --context east").stdout, "quotaapi join east"))
-    run(shell, "! quotaapi doctor --context east", commands("join"), commands("refused"))
+    revoked = our_pods(bare_node).keys()
+    run(shell, "! quotaapi doctor --context east", commands("join"))
+    # Helm doesn't wait for the old replicas, which answer on open connections while they shut down.
+    until(lambda: revoked.isdisjoint(our_pods(bare_node)))
+    run(shell, commands("refused"))
 
     run(shell, commands("uninstall"))
     wait_until_removed(bare_node)
