@@ -3,6 +3,7 @@
 The servers, the meter and the chart's Job run as processes. The meter and the Job have the chart's permissions.
 """
 
+import os
 import re
 import shlex
 import subprocess
@@ -142,7 +143,7 @@ def checkout(tmp_path: Path) -> Path:
         ["git", "archive", "--prefix=old/", OLD_COMMIT], cwd=ROOT, capture_output=True, check=False
     )
     if archive.returncode:
-        pytest.skip(f"this checkout doesn't have the commit {OLD_COMMIT}")
+        (pytest.fail if os.environ.get("CI") else pytest.skip)(f"this checkout doesn't have the commit {OLD_COMMIT}")
     subprocess.run(["tar", "-x"], cwd=tmp_path, input=archive.stdout, check=True)
     return tmp_path / "old"
 
