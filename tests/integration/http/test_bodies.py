@@ -136,6 +136,32 @@ async def test_a_body_that_is_no_object_is_a_400_that_shows_its_beginning(server
     assert shown.startswith("the object provided is unrecognized (must be of type Quota): ")
     assert message in shown
     assert len(shown) < 400
+    assert "curl" not in shown
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "media_type"),
+    [
+        ("POST", "", "application/yaml"),
+        ("PUT", "/a", "application/json"),
+        ("PATCH", "/a?fieldManager=me", "application/apply-patch+yaml"),
+        ("PATCH", "/a", "application/merge-patch+json"),
+    ],
+)
+async def test_mistakes_with_curl_are_explained(server, method, path, media_type) -> None:
+    async def refusal(body: bytes) -> str:
+        answer = await server.session.request(method, QUOTAS + path, data=body, headers={"Content-Type": media_type})
+        assert answer.status == 400
+        return str((await answer.json())["message"])
+
+    manifest = codec.encode_yaml(a_quota(name="a", namespace="ns"))
+
+    for name in (b"quota.yaml", b"../my quotas/a.json", b"-"):
+        assert "put @" in await refusal(name)
+    for first_line in (b"", b"---", b"# A comment"):
+        assert "line breaks" in await refusal(first_line + manifest.replace(b"\n", b""))
+    for malformed in (manifest + b"]", b"{kind: Quota"):
+        assert "curl" not in await refusal(malformed)
 
 
 async def test_a_body_that_is_too_long_is_refused_by_its_length_alone(server) -> None:

@@ -13,6 +13,7 @@ from apis.meta.resource import Resource
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.body import decode, decode_document
+from quotaapi.apiserver.endpoints.request.curl_advice import curl_advice
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, read_body
 from quotaapi.apiserver.endpoints.request.negotiation import Representation, accepted, body_type
 from quotaapi.apiserver.endpoints.response import transform
@@ -37,11 +38,13 @@ async def patch(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
     if exchange.audit is not None:
         exchange.audit.set_request(Body(data, media_type == APPLY, decoded=False))
     if media_type == APPLY:
-        return await _apply(api, rest, exchange, representation, data)
+        with curl_advice(data):
+            return await _apply(api, rest, exchange, representation, data)
     info = exchange.info
     options = query.patch_options(info.query, exchange.header("User-Agent"))
     parse = _parser(media_type, rest.resource, exchange.max_expansion_bytes)
-    parsed = await decode(exchange, parse, data)
+    with curl_advice(data):
+        parsed = await decode(exchange, parse, data)
     repeated = [f'duplicate field "{path}"' for path in parsed.duplicates]
     if repeated and options.field_validation == "Strict":
         raise _refused(data, repeated)

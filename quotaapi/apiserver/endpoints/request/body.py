@@ -9,6 +9,7 @@ from apis.meta.encoding import codec
 from apis.meta.encoding.codec import Decoded
 from apis.meta.encoding.yaml_codec import MAX_ALIASED_BYTES
 from apis.meta.schema.structural import ABSENT
+from quotaapi.apiserver.endpoints.request.curl_advice import curl_advice
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, read_body
 from quotaapi.apiserver.endpoints.request.negotiation import MEDIA_TYPES, YAML, body_type
 from quotaapi.apiserver.observability.audit.event import Body
@@ -32,6 +33,11 @@ async def read_object(exchange: Exchange, kind: str) -> Decoded:
     """
     media_type = body_type(exchange.header("Content-Type"), MEDIA_TYPES)
     data = await read_body(exchange)
+    with curl_advice(data):
+        return await _decode_object(exchange, kind, media_type, data)
+
+
+async def _decode_object(exchange: Exchange, kind: str, media_type: str, data: bytes) -> Decoded:
     try:
         decoded = await decode_document(exchange, media_type, data)
     except codec.DecodeError as error:
