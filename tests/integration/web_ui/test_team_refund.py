@@ -64,6 +64,7 @@ def test_three_clicks_refund_every_namespace_once(site) -> None:
     (bill,) = site.api("GET", "bills?from=2026-11-01&to=2026-11-30").json()["items"]
     page = reviewed(site, "vision", "2026-11")
     page.shows("#effect", *TEAM)
+    assert f"{sum(Decimal(row['roundedCost']) for row in bill['rows']):,} EUR" in page.text("total")
     confirmation = page.page
 
     page.press(CONFIRM)
@@ -90,3 +91,17 @@ def test_an_unknown_name_is_marked(site, kind: str) -> None:
 
 def test_an_amount_needs_one_of_the_namespaces(site) -> None:
     assert mentions(reviewed(site, "vision", "2026-11", Type="credit", Amount="1").error_at(NAME), *TEAM)
+
+
+def test_quotas_are_suggested_as_well_as_namespaces(site) -> None:
+    page = Reader(site.url, ADMIN, "/bill/correction?date=2026-11")
+
+    assert {option.get("value") for option in page.select("#billed option")} >= {"research/vision", *TEAM}
+
+
+def test_a_part_of_a_name_leads_to_the_quota(site) -> None:
+    assert "research/vision" in reviewed(site, "vis", "2026-11").error_at(NAME)
+
+
+def test_a_credit_without_an_amount_points_to_the_full_refund(site) -> None:
+    assert "Full refund" in reviewed(site, TEAM[0], "2026-11", Type="credit").error_at("Amount")

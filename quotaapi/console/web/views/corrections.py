@@ -35,6 +35,7 @@ from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.kube.errors import AlreadyExists
 from quotaapi.kube.kube_api import KubeResponse
 
+_MAX_SUGGESTIONS: Final = 1000
 _AMOUNT: Final = re.compile(r"[0-9]{1,15}(\.[0-9]{1,6})?")
 
 
@@ -63,6 +64,7 @@ async def create(visit: Visit) -> Screen:
     return Screen(
         "correction",
         bill=bill,
+        names=[] if trials else await _suggested_names(visit, bill),
         existing=_existing(bill) if bill and bill.namespace else [],
         metrics=main_metrics(bill.main_units, bill.restricted) if bill else [],
         effects=[corrections.effects_of(trial.body) for trial in trials],
@@ -82,6 +84,20 @@ async def _corrected_bill(visit: Visit) -> Bill | None:
     if days is None or (namespace and dns1123_label(namespace)):
         return None
     return await if_allowed(read_bill(visit, BillQuery(days, namespace=namespace)))
+
+
+async def _suggested_names(visit: Visit, bill: Bill | None) -> list[str]:
+    """Returns the quotas and namespaces to choose from, until one has been entered."""
+    if bill is None or bill.namespace:
+        return []
+    namespaces = sorted({row.name for row in bill.rows})
+    quotas = await _billed_quotas(visit, bill.period)
+    return [*quotas[:_MAX_SUGGESTIONS], *namespaces[:_MAX_SUGGESTIONS]]
+
+
+async def _billed_quotas(visit: Visit, days: DayRange) -> list[str]:
+    bill = await if_allowed(read_bill(visit, BillQuery(days, group_by=BY_QUOTA)))
+    return sorted({row.name for row in bill.rows if row.name}) if bill else []
 
 
 def _existing(bill: Bill) -> list[BillRow]:
@@ -118,11 +134,12 @@ def _wrong_name(message: str) -> ConsoleError:
 
 async def _quota_bill(visit: Visit, name: str, days: DayRange) -> Bill:
     """Returns the bill of the quota `namespace/name`, or of the only quota with that name. Raises KubeError."""
-    billed = await if_allowed(read_bill(visit, BillQuery(days, group_by=BY_QUOTA)))
-    quotas = {row.name for row in billed.rows if row.name} if billed else set()
-    matches = sorted(quota for quota in quotas if name in (quota, quota.partition("/")[2]))
+    quotas = await _billed_quotas(visit, days)
+    matches = [quota for quota in quotas if name in (quota, quota.partition("/")[2])]
     if not matches:
-        raise _wrong_name(f"No namespace or quota named {name} is on the bill for {visit.form['spec.date']}.")
+        similar = [quota for quota in quotas if name in quota.partition("/")[2]]
+        advice = f" Did you mean {' or '.join(similar[:3])}?" if similar else ""
+        raise _wrong_name(f"No namespace or quota named {name} is on the bill for {visit.form['spec.date']}.{advice}")
     if len(matches) > 1:
         raise _wrong_name(f"Several quotas have that name. Enter one as NAMESPACE/NAME, such as {matches[0]}.")
     namespace, _, name = matches[0].partition("/")
@@ -198,6 +215,8 @@ def _spec(form: Mapping[str, str], bill: Bill | None) -> Object:
     if _days(form) is None:
         raise ConsoleError.at("spec.date", f"Enter {DATE_FORMS}.")
     amount = form.get("spec.metrics", "")
+    if not amount and form.get("more.direction") == "credit":
+        raise ConsoleError.at("spec.metrics", "Enter an amount, or choose the type Full refund to credit everything.")
     if not _AMOUNT.fullmatch(amount):
         raise ConsoleError.at("spec.metrics", "Enter a number without a sign, such as 1250.50.")
     metric = form.get("more.metric") or COST
