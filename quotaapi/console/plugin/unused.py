@@ -9,7 +9,7 @@ from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.plugin.report import amount_text
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import Row, note
-from quotaapi.console.readers.unused_quota import QuotaUse, read_unused
+from quotaapi.console.readers.unused_quota import read_unused
 from quotaapi.console.text.names import metric_named
 
 
@@ -33,11 +33,7 @@ async def unused_rows(session: Session, bills: Sequence[Bill], word: str) -> lis
             "Quota": name,
             f"Average {metric_noun(metric)} {unit.name}".rstrip(): amount_text(use.average, unit),
             "Limit": amount_text(use.limit, unit),
-            "Unused": "" if use.unused is None else amount_text(use.unused, unit),
+            "Unused": amount_text(use.unused, unit),
         }
-        for name, use in sorted(quotas.items(), key=lambda item: _rank(item[1]))
+        for name, use in sorted(quotas.items(), key=lambda item: -item[1].unused)
     ]
-
-
-def _rank(use: QuotaUse) -> tuple[bool, int]:
-    return use.is_divided, use.average - use.limit

@@ -9,6 +9,7 @@ But the bill knows quotas by name, and a quota may have been recreated, for exam
 has spending from before the first of the period's new quotas was created, the whole period counts.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, time, timedelta
@@ -17,6 +18,7 @@ from typing import Final
 from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, canonical_name, counts_as
+from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import nanos_of
@@ -27,6 +29,7 @@ from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.readers.bills import read_bill, scope_of
+from quotaapi.console.readers.division import in_tree_order
 from quotaapi.console.readers.quota_reader import Asker
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
 
@@ -40,12 +43,16 @@ class QuotaUse:
 
     average: int
     limit: int
-    is_divided: bool
+    unused_by_children: int = 0
 
     @property
-    def unused(self) -> int | None:
-        """The limit minus the average. It is None for a parent, whose figure would repeat those of its children."""
-        return None if self.is_divided else self.limit - self.average
+    def unused(self) -> int:
+        """The limit minus the average, without the part that the quota's children already show as unused.
+
+        It is only negative if the average exceeds the limit, and not because a parent is overcommitted.
+        """
+        spare = self.limit - self.average
+        return min(spare, max(spare - self.unused_by_children, 0))
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,12 +87,28 @@ async def read_unused(asker: Asker, bill: Bill, wanted: str = "") -> UnusedQuota
         name: QuotaUse(
             average=unit.rounded(round(spent.get(name, 0) / hours[name])),
             limit=nanos_of(limit["hard"]),
-            is_divided=bool(nanos_of(limit.get("givenToChildren", "0"))),
         )
         for name, limit in limits.items()
         if hours[name] > 0
     }
-    return UnusedQuota(metric, unit, metrics, quotas)
+    parents = {row.name: "/".join(parent_of(row.body.get("quota")) or ()) for row in usage.rows}
+    return UnusedQuota(metric, unit, metrics, with_children(quotas, parents))
+
+
+def with_children(quotas: Mapping[str, QuotaUse], parents: Mapping[str, str]) -> dict[str, QuotaUse]:
+    """Returns the quotas with `unused_by_children` filled in, so that the same unused quota isn't listed twice.
+
+    `parents` has the parent of every quota, including those that don't limit the metric.
+    """
+    result = dict(quotas)
+    shown_below: Counter[str] = Counter()
+    for name, _ in reversed(list(in_tree_order(parents))):
+        shown = shown_below[name]
+        if name in quotas:
+            result[name] = replace(quotas[name], unused_by_children=shown)
+            shown += max(result[name].unused, 0)
+        shown_below[parents[name]] += shown
+    return result
 
 
 def _limits(row: UsageRow) -> dict[str, RawLimit]:

@@ -99,7 +99,8 @@ def test_one_click_ranks_the_teams_by_their_unused_gpus(site) -> None:
 
     page.press("Find unused quota")
 
-    assert [(row["Quota"], row["Average"], row["Limit"], row["Unused"]) for row in page.rows()[:4]] == [
+    assert [(row["Quota"], row["Average"], row["Limit"], row["Unused"]) for row in page.rows()[:5]] == [
+        ("company/lab", "11.5", "64", "42.5"),
         ("lab/idle", "0", "5", "5"),
         ("lab/restored", "1", "4", "3"),
         ("lab/busy", "6", "8", "2"),
@@ -111,10 +112,10 @@ def test_the_plugin_ranks_the_quotas_that_existed_in_an_earlier_period(site, cap
     assert site.plugin(ADMIN, "report", "-A", "--unused=gpu", "--month=2090-11", "-o", "csv") == 0
 
     assert list(csv.reader(capsys.readouterr().out.splitlines()))[1:] == [
+        ["company/lab", "7.00", "64.00", "47.00"],
         ["lab/idle", "0.00", "5.00", "5.00"],
         ["lab/restored", "1.00", "4.00", "3.00"],
         ["lab/busy", "6.00", "8.00", "2.00"],
-        ["company/lab", "7.00", "64.00", ""],
     ]
     assert site.plugin(ADMIN, "report", "-A", "--unused=memory", "--month=2090-11") == 1
 

@@ -69,7 +69,7 @@ def unused_columns(unused: UnusedQuota) -> Columns:
     unit = unused.unit
     name = unit.name or metric_title(unused.metric, unused.metrics)
 
-    def column(title: str, subtitle: str, amount: Callable[[QuotaUse], int | None]) -> TableColumn[BillRow]:
+    def column(title: str, subtitle: str, amount: Callable[[QuotaUse], int]) -> TableColumn[BillRow]:
         def cell(row: BillRow) -> Cell:
             use = None if row.correction else unused.quotas.get(row.name)
             nanos = amount(use) if use else None
