@@ -31,6 +31,8 @@ async def play(session: aiohttp.ClientSession, steps: Sequence[Step], namespace:
     transcript = []
     watches = []
     for step in steps:
+        if isinstance(step, Request | Watch) and step.query.get("resourceVersion") == "0":
+            await player.wait_for_cache()
         match step:
             case Request():
                 transcript.append(await player.exchange(step))
@@ -86,6 +88,16 @@ class _Player:
             return bool((await self.exchange(get(path)))["status"] == 404)
 
         await until(is_gone)
+
+    async def wait_for_cache(self) -> None:
+        """Waits until reads at resourceVersion 0, which may be stale, see all writes so far."""
+        current = await self.exchange(get(QUOTAS))
+
+        async def has_caught_up() -> bool:
+            cached = await self.exchange(get(QUOTAS, query={"resourceVersion": "0"}))
+            return bool(cached["body"]["items"] == current["body"]["items"])
+
+        await until(has_caught_up)
 
     def _filled(self, text: str) -> str:
         return _VARIABLE.sub(lambda found: self._variables[found[1]], text)
