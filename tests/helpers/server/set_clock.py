@@ -8,6 +8,9 @@ from unittest.mock import patch
 
 from tests.helpers.server.process import ServerProcess
 
+_CENTURY = timedelta(days=36500)
+"""Longer than any step of the clock, but short enough to subtract from a date."""
+
 
 class SetClock:
     """A clock that servers read from a file. It stands still until the test sets a new time.
@@ -60,7 +63,7 @@ def serve(path: str, ahead_seconds: str, _command: str, *arguments: str) -> int:
         now = datetime.fromisoformat(text) if text else datetime.now(UTC)
         return now + timedelta(seconds=int(ahead_seconds))
 
-    timeout = timedelta.max if Path(path).with_suffix(".meter").exists() else heartbeats.TIMEOUT
+    timeout = _CENTURY if Path(path).with_suffix(".meter").exists() else heartbeats.TIMEOUT
     with patch.object(heartbeats, "TIMEOUT", timeout):
         return run(arguments, clock)
 
