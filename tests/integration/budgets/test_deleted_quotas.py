@@ -26,7 +26,7 @@ FIRST_DAY = {"from": "2031-03-10", "to": "2031-03-10", "metrics": "cpu"}
 TEAM = {"team": "ci"}
 WITHOUT_DELAY = """
 import sys
-from quotaapi.controllers import history_pruning
+from quotaapi.controllers.billing import history_pruning
 from tests.helpers.server.set_clock import serve
 history_pruning._SETTLE_SECONDS = 0
 sys.exit(serve(*sys.argv[1:]))
