@@ -38,7 +38,8 @@ def make(tmp_path: Path, authorities, cluster_kubeconfig: Path, etcd_url: str) -
                 authorities=authorities,
                 kubeconfig=cluster_kubeconfig,
                 etcd_servers=etcd_url,
-                arguments=("--etcd-prefix", f"/{tmp_path.name}"),
+                # The clients create objects for as long as the restarts take, which can exceed the limit for tenants.
+                arguments=("--etcd-prefix", f"/{tmp_path.name}", "--max-objects-per-namespace=0"),
             )
         )
         return made[-1]
