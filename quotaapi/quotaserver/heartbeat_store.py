@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import date, datetime, timedelta
 from functools import partial
 from typing import Final
@@ -13,10 +13,9 @@ from admission.enforcement.gaps import Gap, decode_gaps, encode_gaps, union_of_n
 from admission.enforcement.heartbeats import Heartbeat, Progress, Sender
 from admission.interface import FencingToken
 from apis.garden.storage_keys import RETIRED_HEARTBEATS, gaps_key, heartbeats_prefix
-from apis.garden.v1beta1.metering.meteredcluster import HEARTBEAT_COLUMN, METERED_CLUSTER, entries_of, restriction_of
+from apis.garden.v1beta1.metering.meteredcluster import restriction_of
 from apis.meta import metrics
 from apis.meta.clock import Clock
-from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import (
     Delete,
@@ -28,7 +27,6 @@ from apis.meta.storage.transaction import (
     Write,
 )
 from apis.meta.storage.transactor import Transactor
-from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.quotaserver.fleet import namespaces_of_cluster
@@ -177,19 +175,6 @@ def _end_gaps(stored: _Stored, ongoing: Sequence[Gap], now: datetime) -> Iterato
         key = gaps_key(ongoing[0].cluster, ongoing[0].namespace)
         ended = (gap._replace(end=now) for gap in ongoing)
         yield Put(key, encode_gaps(with_gaps(decode_gaps(stored[key].record), *ended)))
-
-
-def cluster_table(transactor: Transactor) -> Resource:
-    """Returns the declaration from which Tables of MeteredClusters are rendered, with their last heartbeats."""
-
-    def last_heartbeat(cluster: Object, _header: object) -> str | None:
-        snapshots = (transactor.known(Sender.of_entry(cluster, entry).key) for entry in entries_of(cluster))
-        times = [Heartbeat.of_record(snapshot.record).time for snapshot in snapshots if snapshot and snapshot.record]
-        return format_rfc3339(max(times)) if times else None
-
-    filled = replace(HEARTBEAT_COLUMN, cell=last_heartbeat)
-    columns = (filled if column is HEARTBEAT_COLUMN else column for column in METERED_CLUSTER.columns)
-    return replace(METERED_CLUSTER, columns=tuple(columns))
 
 
 @dataclass(frozen=True, slots=True, eq=False)

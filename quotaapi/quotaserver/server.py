@@ -24,7 +24,6 @@ from admission.shoots.reviewer import ShootReviewer
 from apis.garden.v1beta1.register import (
     APPLIED_QUOTA,
     DIVISIBLE_QUOTA,
-    METERED_CLUSTER,
     QUOTA_REVIEW,
     SHOOT,
     api_group,
@@ -43,7 +42,7 @@ from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
 from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.config import QuotaConfig
-from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore, cluster_table
+from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore
 from quotaapi.quotaserver.lookups import (
     CacheReferenceIndex,
     LimitRangeTracker,
@@ -61,6 +60,7 @@ from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourc
 from quotaapi.quotaserver.restore_guard import GuardedClaimKind
 from quotaapi.quotaserver.subresources.approval import approval
 from quotaapi.quotaserver.subresources.heartbeat import heartbeat
+from quotaapi.quotaserver.tables import tables
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 
 _VIEWS_PER_QUOTA = 10
@@ -159,7 +159,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
         subresources=_subresources(server, sources),
-        tables={METERED_CLUSTER.plural: cluster_table(transactor)},
+        tables=tables(server.group, reader, transactor),
         admission=partial(_run_admission, evaluator, recorder, sources.workloads),
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator), HeartbeatCollector(reader, server.clock)],

@@ -12,6 +12,7 @@ from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.fullness import Fullness, of_namespace
 from quotaapi.console.model.limits import applied_limits
@@ -76,13 +77,14 @@ async def describe(session: Session, view: View, quota: RawAnyQuota) -> None:
         currency = currency_of(quota)
         listed = await quota_reader.listed_requests(session, session.namespace)
         requests = [request for request in listed or () if quota_of(request) == key]
-        _print_facts(view, key, quota, "")
+        _print_facts(view, key, quota, "", enforcement_of(quota))
         print_each_limit(view, applied_limits([quota]), [quota])
     else:
         (summary,) = await read_summaries(session, [quota])
         currency = summary.currency
         requests = list(summary.requests)
-        _print_facts(view, namespace_and_name(quota), quota, _namespaces(view, summary))
+        enforced = enforcement_of(quota, is_unbound=summary.applied is not None and not summary.applied)
+        _print_facts(view, namespace_and_name(quota), quota, _namespaces(view, summary), enforced)
         print_quota(view, summary)
         _print_namespace_budgets(view, summary, session.clock())
         for tree in await read_trees(session, [quota]):
@@ -119,10 +121,11 @@ def _namespaces(view: View, summary: QuotaSummary) -> str:
     return some_names(names, _MAX_NAMESPACES if view.is_terminal else len(names))
 
 
-def _print_facts(view: View, key: tuple[str, str], quota: RawAnyQuota, namespaces: str) -> None:
+def _print_facts(
+    view: View, key: tuple[str, str], quota: RawAnyQuota, namespaces: str, enforced: Object | None
+) -> None:
     spec = quota["spec"]
     selector = selector_of(quota)
-    enforced = enforcement_of(quota)
     fields = {
         "Name": "/".join(key),
         "Status": "Terminating" if "deletionTimestamp" in quota["metadata"] else "",

@@ -21,7 +21,6 @@ from apis.garden.v1beta1.metering.cluster_reports import reports_for
 from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.budget import unit_suffix
-from apis.garden.v1beta1.quotas.enforcement import enforcement_of
 from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
@@ -191,7 +190,6 @@ _TEMPLATES.filters.update(
     when_spent=when_spent_text,
     why_not_enforced=why_not_enforced,
     workloads_link=workloads_link,
-    enforcement_of=enforcement_of,
     enforcement=enforcement,
 )
 _TEMPLATES.tests.update(metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable)

@@ -37,17 +37,22 @@ def test_a_misplaced_list_of_machine_types_is_answered_with_its_field(kubectl, t
     assert "machineTypes" in kubectl.error("create", "-f", "-", objects=[team | {"spec": team["spec"] | spec}])
 
 
-def test_a_deleted_quota_is_shown_as_enforced_and_terminating_while_it_is_bound(
+def test_a_quota_is_shown_as_enforced_while_it_is_bound_even_if_it_is_terminating(
     kubectl, team, namespace, capsys
 ) -> None:
     def shown_by_plugin() -> str:
         assert main([f"--kubeconfig={kubectl.server.data_dir}/admin.kubeconfig", "show", f"{namespace}/team"]) == 0
         return " ".join(capsys.readouterr().out.split())
 
+    kubectl.output("create", "-f", "-", objects=[team])
+    [quota] = rows(kubectl.output("get", "squota"))
+    assert quota["ENFORCED"] == "False"
+    assert mentions(shown_by_plugin(), "Enforced False", "selector", "binding")
+
     binding = a_binding(namespace=namespace)
     binding["quotas"] = [{"namespace": namespace, "name": "team"}]
     binding["secretRef"]["namespace"] = namespace
-    kubectl.output("create", "-f", "-", objects=[team, binding])
+    kubectl.output("create", "-f", "-", objects=[binding])
     assert "Terminating" not in shown_by_plugin()
 
     kubectl.output("delete", "squota", "team", "--wait=false")

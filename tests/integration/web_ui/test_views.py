@@ -361,6 +361,14 @@ def test_a_quota_for_bindings_says_that_it_is_enforced(site) -> None:
     Reader(site.url, ADMIN, "/quotas/garden-trial/total").shows("dd", "yes", "Shoots")
 
 
+def test_a_quota_without_a_selector_or_a_binding_says_that_it_has_no_effect(site) -> None:
+    with ExitStack() as undo:
+        site.have(a_quota(name="unbound", namespace="garden-trial"))
+        undo.callback(site.api, "DELETE", "namespaces/garden-trial/quotas/unbound")
+
+        Reader(site.url, ADMIN, "/quotas/garden-trial/unbound").shows("dd", "no effect", "selector", "binding")
+
+
 def test_an_annotation_cannot_pass_for_a_decision(site, pending) -> None:
     url, path = pending
     site.api("PATCH", path, {"metadata": {"annotations": {"Message": "Agreed. Sam"}}})

@@ -16,7 +16,7 @@ from apis.garden.v1beta1.common.fields import (
 )
 from apis.garden.v1beta1.quotas.budget import BUDGET, budget_status
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN
-from apis.garden.v1beta1.quotas.enforcement import ENFORCED_COLUMN, ENFORCED_REASON_COLUMN
+from apis.garden.v1beta1.quotas.enforcement import enforcement_columns
 from apis.garden.v1beta1.quotas.quota_fields import MAX_LIFETIME_DAYS, SCOPES
 from apis.garden.v1beta1.quotas.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1
@@ -184,8 +184,7 @@ APPLIED_QUOTA = Resource(
         Column("Percent", _percent, description="The highest usage among all limits and budgets."),
         Column("Remaining", _left, priority=1, description="The remaining quota, by metric."),
         BUDGET_COLUMN,
-        ENFORCED_COLUMN,
-        ENFORCED_REASON_COLUMN,
+        *enforcement_columns(),
         ACTION_COLUMN,
         Column(
             "Clusters",

@@ -2,9 +2,11 @@
 
 A quota with a selector depends on the state of the Meters, so the server maintains its `Enforced` condition. A quota
 that applies through bindings has no such condition. The server checks Shoots and claims in the transaction that
-stores them, so the answer follows from the spec.
+stores them, so once a binding lists the quota, the answer follows from the spec.
 """
 
+from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import (
@@ -19,7 +21,7 @@ from apis.garden.v1beta1.common.fields import (
     is_known,
     some_names,
 )
-from apis.garden.v1beta1.common.metric_names import CANONICAL, CLAIM_COUNT, canonical_name
+from apis.garden.v1beta1.common.metric_names import CANONICAL, CLAIM_COUNT, COST, canonical_name
 from apis.garden.v1beta1.quotas.budget import is_evicting
 from apis.meta.resource import Column
 from apis.meta.unstructured import at, dict_at
@@ -30,15 +32,20 @@ COUNTED_BY_CLIENTS: Final = "CountedByClients"
 
 _COUNTED_BY_SERVER: Final = (CLAIM_COUNT, *(name for name in CANONICAL if not name.startswith("pvc.")))
 
+_ALSO_COUNTED_IN_SHOOTS: Final = frozenset({"loadbalancer", COST})
 
-def enforcement_of(quota: ReadOnlyObject) -> Object | None:
+_NOT_BOUND: Final = "False", "NotBound", "the quota has no effect, because it has no selector and no binding lists it"
+
+
+def enforcement_of(quota: ReadOnlyObject, *, is_unbound: bool = False) -> Object | None:
     """Returns the `status`, `reason` and `message` that say whether a Quota or AppliedQuota is enforced.
 
-    Returns None if the quota has a selector, but the object lacks the condition.
+    Set `is_unbound` if you know that no binding lists the quota. Returns None if the quota has a selector, but the
+    object lacks the condition.
     """
     if not _applies_through_bindings(quota):
         return enforced_condition(quota)
-    status, reason, message = _verdict_from_spec(quota)
+    status, reason, message = _NOT_BOUND if is_unbound else _verdict_from_spec(quota)
     return {"status": status, "reason": reason, "message": message}
 
 
@@ -62,20 +69,18 @@ def _verdict_from_spec(quota: ReadOnlyObject) -> tuple[str, str, str]:
         message = f"{some_names(others)} can only be limited if a Shoot's meter or another client claims the usage"
         return "Unknown", COUNTED_BY_CLIENTS, message
     message = "the server checks all Shoots and QuotaClaims whose bindings list this quota"
-    if "loadbalancer" in map(canonical_name, metrics):
-        message += ", but load balancers that are created inside a Shoot are only limited while its meter refuses them"
+    if _ALSO_COUNTED_IN_SHOOTS.intersection(map(canonical_name, metrics)):
+        message += ", but objects that are created inside a Shoot are only limited while its meter refuses them"
     return "True", NO_METER_NEEDED, message
 
 
-ENFORCED_COLUMN: Final = Column(
-    ENFORCED,
-    lambda obj, _header: at(enforcement_of(obj), "status"),
-    description="Whether requests that exceed the limits are refused.",
-)
+def enforcement_columns(is_unbound: Callable[[Object], bool] = lambda _quota: False) -> tuple[Column, Column]:
+    """Returns the columns Enforced and Reason. `is_unbound` reports whether no binding lists a quota."""
 
-ENFORCED_REASON_COLUMN: Final = Column(
-    "Reason",
-    lambda obj, _header: at(enforcement_of(obj), "reason"),
-    priority=1,
-    description="Why the quota is or isn't enforced.",
-)
+    def cell(field: str, quota: Object, _header: object) -> object:
+        return at(enforcement_of(quota, is_unbound=is_unbound(quota)), field)
+
+    return (
+        Column(ENFORCED, partial(cell, "status"), description="Whether requests that exceed the limits are refused."),
+        Column("Reason", partial(cell, "reason"), priority=1, description="Why the quota is or isn't enforced."),
+    )

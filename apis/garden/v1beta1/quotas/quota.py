@@ -30,7 +30,7 @@ from apis.garden.v1beta1.quotas.budget import (
     limited_metrics,
 )
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
-from apis.garden.v1beta1.quotas.enforcement import ENFORCED_COLUMN, ENFORCED_REASON_COLUMN
+from apis.garden.v1beta1.quotas.enforcement import enforcement_columns
 from apis.garden.v1beta1.quotas.quota_fields import (
     QUOTA_SPEC,
     QUOTA_STATUS,
@@ -243,8 +243,7 @@ QUOTA = Resource(
         ),
         Column("Used", _used, priority=1, description="Usage and limit, by metric."),
         BUDGET_COLUMN,
-        ENFORCED_COLUMN,
-        ENFORCED_REASON_COLUMN,
+        *enforcement_columns(),
         replace(STATUS, priority=1),
         ACTION_COLUMN,
         Column("Selector", _selector, priority=1, description="The namespace selector."),

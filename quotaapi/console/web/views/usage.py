@@ -10,6 +10,7 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.budget import limited_metrics
+from apis.garden.v1beta1.quotas.enforcement import enforcement_of
 from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.meter import RawMeter
@@ -76,6 +77,7 @@ async def quota_detail(visit: Visit) -> Screen:
         trees=[(tree, await visit.may("divide", "quotas", *tree.root.key)) for tree in trees],
         may_divide=await _may_divide(visit, quota),
         quota=fullness,
+        enforced=enforcement_of(quota, is_unbound=bindings == []) or {"status": "Unknown", "message": ""},
         in_use=present.total if present and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
         refusals=await enforcement.refusals(visit, RefusalQuery(quota=namespace_and_name(quota))),

@@ -1,0 +1,39 @@
+"""Fills in the columns of `kubectl get` that depend on more than the object in their row."""
+
+from dataclasses import replace
+
+from admission.enforcement.heartbeats import Heartbeat, Sender
+from apis.garden.v1beta1.metering.meteredcluster import HEARTBEAT_COLUMN, entries_of
+from apis.garden.v1beta1.quotas.enforcement import enforcement_columns
+from apis.garden.v1beta1.register import METERED_CLUSTER, QUOTA
+from apis.meta.api_group import ApiGroup
+from apis.meta.resource import Column, Resource
+from apis.meta.storage.transactor import Transactor
+from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object
+from quotaapi.quotaserver.lookups import CacheReferenceIndex
+from storage.interface import Reader
+
+
+def tables(group: ApiGroup, reader: Reader, transactor: Transactor) -> dict[str, Resource]:
+    """Returns the declarations from which Tables of MeteredClusters and Quotas are rendered, by plural name."""
+    references = CacheReferenceIndex(reader)
+
+    def last_heartbeat(cluster: Object, _header: object) -> str | None:
+        snapshots = (transactor.known(Sender.of_entry(cluster, entry).key) for entry in entries_of(cluster))
+        times = [Heartbeat.of_record(snapshot.record).time for snapshot in snapshots if snapshot and snapshot.record]
+        return format_rfc3339(max(times)) if times else None
+
+    def is_unbound(quota: Object) -> bool:
+        return not references.bindings_of(own_namespace(quota), quota["metadata"]["name"], limit=1)
+
+    return {
+        METERED_CLUSTER.plural: _with_columns(METERED_CLUSTER, replace(HEARTBEAT_COLUMN, cell=last_heartbeat)),
+        QUOTA.plural: _with_columns(group.for_tables(QUOTA), *enforcement_columns(is_unbound)),
+    }
+
+
+def _with_columns(resource: Resource, *replacements: Column) -> Resource:
+    by_name = {column.name: column for column in replacements}
+    return replace(resource, columns=tuple(by_name.get(column.name, column) for column in resource.columns))
