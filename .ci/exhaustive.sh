@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# Implements .ci/run --exhaustive: runs the parts that the arguments name, or else all of them.
+# Implements .ci/run --exhaustive: runs the parts that the arguments name, or else all of them, and exits.
 # Each part takes less than an hour on two cores, and each test with the mark `exhaustive` is in exactly one.
 parts=(properties servers meter clusters)
 if $with_node; then
@@ -45,4 +45,4 @@ for part in "$@"; do
     "part_$part" || status=1
 done
 say "finished with exit code $status"
-return $status
+exit $status
