@@ -11,7 +11,7 @@ import requests
 from apis.meta.storage.transaction import NoSpace
 from storage.etcd import wire
 from storage.etcd.compaction import KEPT_SECONDS, EarlyCompaction, postpone_compaction
-from storage.etcd.space_recovery import SILENCE_SECONDS, SpaceRecovery
+from storage.etcd.space_recovery import MAX_FILE_SHARE, SILENCE_SECONDS, SpaceRecovery
 from storage.etcd.store import EtcdStore
 from storage.interface import Expired
 from tests.helpers.etcd.fixtures import EACH_BINARY
@@ -24,7 +24,8 @@ from tests.helpers.waiting import until
 pytestmark = pytest.mark.integration
 
 LIMIT_BYTES = 4 << 20
-VALUE = b"x" * 30_000
+VALUE = b"x" * 8_000
+"""Free pages count toward the limit. With values of this size, they take up to 5% of it, and with 30 KB, 11%."""
 ONE_KEY = ["key"] * 1000
 
 
@@ -59,6 +60,10 @@ async def fill_to(store: EtcdStore, share: float) -> None:
     while store.space_alarm.used_bytes <= share * LIMIT_BYTES:
         await store.put("key", VALUE)
         await store.space_alarm.check()
+
+
+async def file_share(store: EtcdStore) -> float:
+    return wire.number(await store.client.read("/maintenance/status", b"{}"), "dbSize") / LIMIT_BYTES
 
 
 async def is_kept(store: EtcdStore, revision: int) -> bool:
@@ -126,7 +131,8 @@ async def test_an_export_postpones_early_compaction_unless_etcd_is_nearly_full(
 
 async def test_history_is_only_given_up_after_the_alarm(store: EtcdStore, etcd: EtcdProcess) -> None:
     recovery = SpaceRecovery(store)
-    await fill_to(store, 0.91)
+    while await file_share(store) <= MAX_FILE_SHARE:
+        await store.put("key", VALUE)
     store.space_alarm.raised()  # This replica hasn't noticed that another one has cleared the alarm.
     await recovery.step()
     assert await is_kept(store, 1)
