@@ -112,6 +112,7 @@ async def test_a_flood_gets_no_pod_of_another_team_refused(environment, teams, a
     victims, attackers = teams
     flood = FLOODS[name]
     outcomes = Counter[int]()
+    unanswered = asyncio.Semaphore(flood.max_unanswered)
     quota = {"namespace": attackers.namespaces[0], "name": attackers.name}
     for namespace in attackers.namespaces[:tenants]:
         for request in padded_requests(namespace, quota):
@@ -122,7 +123,7 @@ async def test_a_flood_gets_no_pod_of_another_team_refused(environment, teams, a
         senders = []
         for user in attackers.namespaces[:tenants]:
             session = await sessions.enter_async_context(environment.cluster.session(user=user, connections=0))
-            attacker = Attacker(session, user, outcomes)
+            attacker = Attacker(session, user, outcomes, unanswered)
             connections = flood.connections if tenants == 1 else flood.connections_of_many
             senders += [tasks.create_task(attacker.keep_sending(flood, seconds / 4)) for _ in range(connections)]
         pods = await create_pods(api, victims.namespaces[0], seconds)

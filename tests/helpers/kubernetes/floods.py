@@ -28,11 +28,16 @@ _PAUSE_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Attacker:
-    """A tenant and its namespace. `outcomes` counts status codes, and broken connections as 0."""
+    """A tenant and its namespace.
+
+    All attackers share `outcomes`, which counts status codes (a broken connection is 0), and `unanswered`, which a
+    request holds until its response begins.
+    """
 
     session: aiohttp.ClientSession
     namespace: str
     outcomes: Counter[int]
+    unanswered: asyncio.Semaphore
 
     @property
     def requests(self) -> str:
@@ -41,7 +46,9 @@ class Attacker:
     async def send(self, method: str, path: str, **options: Any) -> None:
         url = path if path.startswith("/") else f"{GROUP_PATH}/{path}"
         try:
-            async with self.session.request(method, url, **options) as response:
+            async with self.unanswered:
+                response = await self.session.request(method, url, **options)
+            async with response:
                 self.outcomes[response.status] += 1
                 await response.read()
             if response.status not in (413, 429, 503):
@@ -62,11 +69,17 @@ Send = Callable[[Attacker], Awaitable[None]]
 
 @dataclass(frozen=True, slots=True)
 class Flood:
-    """A request that is repeated over `connections`, or over `connections_of_many` by each of many tenants."""
+    """A request that is repeated over `connections`, or over `connections_of_many` by each of many tenants.
+
+    At most `max_unanswered` requests wait for a response at once, not counting established watches. The attackers,
+    the balancer and kube-apiserver share the servers' CPUs, and do most of the work for a padded watch. Once the CPUs
+    are busy, more waiting requests don't raise the rate. They only make the result depend on the machine's speed.
+    """
 
     send: Send
     connections: int = 8
     connections_of_many: int = 4
+    max_unanswered: int = 100
 
 
 def padded_requests(namespace: str, quota: Mapping[str, str]) -> list[Object]:
@@ -147,8 +160,8 @@ FLOODS = {
     "abandoned-labels": Flood(_abandoned_patch(copies=0)),
     "oversized-bodies": Flood(_nested_lists(75_000), 12, 1),
     "largest-bodies": Flood(_nested_lists(6300), 12),
-    "oversized-watches": Flood(_padded_watch(headers=30), 300, 15),
-    "largest-watches": Flood(_padded_watch(headers=2), 300, 40),
+    "oversized-watches": Flood(_padded_watch(headers=30), 400, 20, max_unanswered=32),
+    "largest-watches": Flood(_padded_watch(headers=2), 300, 40, max_unanswered=32),
     "labels": Flood(_label_patch),
     "padded-children": Flood(_pod_with_invented_resources),
 }
