@@ -25,12 +25,12 @@ def tables(group: ApiGroup, reader: Reader, transactor: Transactor) -> dict[str,
         times = [Heartbeat.of_record(snapshot.record).time for snapshot in snapshots if snapshot and snapshot.record]
         return format_rfc3339(max(times)) if times else None
 
-    def is_unbound(quota: Object) -> bool:
-        return not references.bindings_of(own_namespace(quota), quota["metadata"]["name"], limit=1)
+    def is_bound(quota: Object) -> bool:
+        return bool(references.bindings_of(own_namespace(quota), quota["metadata"]["name"], limit=1))
 
     return {
         METERED_CLUSTER.plural: _with_columns(METERED_CLUSTER, replace(HEARTBEAT_COLUMN, cell=last_heartbeat)),
-        QUOTA.plural: _with_columns(group.for_tables(QUOTA), *enforcement_columns(is_unbound)),
+        QUOTA.plural: _with_columns(group.for_tables(QUOTA), *enforcement_columns(is_bound)),
     }
 
 

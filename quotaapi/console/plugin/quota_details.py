@@ -83,7 +83,7 @@ async def describe(session: Session, view: View, quota: RawAnyQuota) -> None:
         (summary,) = await read_summaries(session, [quota])
         currency = summary.currency
         requests = list(summary.requests)
-        enforced = enforcement_of(quota, is_unbound=summary.applied is not None and not summary.applied)
+        enforced = enforcement_of(quota, is_bound=None if summary.applied is None else bool(summary.applied))
         _print_facts(view, namespace_and_name(quota), quota, _namespaces(view, summary), enforced)
         print_quota(view, summary)
         _print_namespace_budgets(view, summary, session.clock())

@@ -369,6 +369,23 @@ def test_a_quota_without_a_selector_or_a_binding_says_that_it_has_no_effect(site
         Reader(site.url, ADMIN, "/quotas/garden-trial/unbound").shows("dd", "no effect", "selector", "binding")
 
 
+def test_a_user_who_cannot_see_the_bindings_is_not_told_that_a_quota_is_enforced(site, monkeypatch, capsys) -> None:
+    user = site.user("quota-reader")
+    others_may = site.cluster.may
+
+    def may(spec) -> bool:
+        asked = spec.get("resourceAttributes")
+        if asked and spec["user"] == user:
+            return asked["resource"] == "quotas" and not asked.get("subresource")
+        return bool(others_may(spec))
+
+    monkeypatch.setattr(site.cluster, "may", may)
+
+    Reader(site.url, user, "/quotas/garden-trial/total").shows("dd", "not known", "bindings")
+    assert site.plugin(user, "show", "garden-trial/total") == 0
+    assert mentions(" ".join(capsys.readouterr().out.split()), "Enforced Unknown", "bindings")
+
+
 def test_an_annotation_cannot_pass_for_a_decision(site, pending) -> None:
     url, path = pending
     site.api("PATCH", path, {"metadata": {"annotations": {"Message": "Agreed. Sam"}}})

@@ -36,16 +36,25 @@ _ALSO_COUNTED_IN_SHOOTS: Final = frozenset({"loadbalancer", COST})
 
 _NOT_BOUND: Final = "False", "NotBound", "the quota has no effect, because it has no selector and no binding lists it"
 
+_BINDINGS_HIDDEN: Final = (
+    "Unknown",
+    "BindingsHidden",
+    "the quota only has an effect while a binding lists it, and you may not read its bindings. "
+    "To find out, run `kubectl get squota`",
+)
 
-def enforcement_of(quota: ReadOnlyObject, *, is_unbound: bool = False) -> Object | None:
+
+def enforcement_of(quota: ReadOnlyObject, *, is_bound: bool | None = True) -> Object | None:
     """Returns the `status`, `reason` and `message` that say whether a Quota or AppliedQuota is enforced.
 
-    Set `is_unbound` if you know that no binding lists the quota. Returns None if the quota has a selector, but the
-    object lacks the condition.
+    `is_bound` says whether a binding lists the quota, and is None if the user may not see that. Returns None if the
+    quota has a selector, but the object lacks the condition.
     """
     if not _applies_through_bindings(quota):
         return enforced_condition(quota)
-    status, reason, message = _NOT_BOUND if is_unbound else _verdict_from_spec(quota)
+    status, reason, message = _NOT_BOUND if is_bound is False else _verdict_from_spec(quota)
+    if is_bound is None and status == "True":
+        status, reason, message = _BINDINGS_HIDDEN
     return {"status": status, "reason": reason, "message": message}
 
 
@@ -74,11 +83,11 @@ def _verdict_from_spec(quota: ReadOnlyObject) -> tuple[str, str, str]:
     return "True", NO_METER_NEEDED, message
 
 
-def enforcement_columns(is_unbound: Callable[[Object], bool] = lambda _quota: False) -> tuple[Column, Column]:
-    """Returns the columns Enforced and Reason. `is_unbound` reports whether no binding lists a quota."""
+def enforcement_columns(is_bound: Callable[[Object], bool] = lambda _quota: True) -> tuple[Column, Column]:
+    """Returns the columns Enforced and Reason. `is_bound` reports whether a binding lists a quota."""
 
     def cell(field: str, quota: Object, _header: object) -> object:
-        return at(enforcement_of(quota, is_unbound=is_unbound(quota)), field)
+        return at(enforcement_of(quota, is_bound=is_bound(quota)), field)
 
     return (
         Column(ENFORCED, partial(cell, "status"), description="Whether requests that exceed the limits are refused."),

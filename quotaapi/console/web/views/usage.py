@@ -61,6 +61,7 @@ async def quota_detail(visit: Visit) -> Screen:
     usages = (await quota_reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
     selects = selector_of(quota) is not None
     bindings = None if selects else await quota_reader.bindings_for(visit, quota)
+    enforced = enforcement_of(quota, is_bound=None if bindings is None else bool(bindings))
     requests = await quota_reader.requests_for(visit, [quota])
     fullness = of_quota(quota, usages, now, visit.currency)
     present = await present_usage.of_quota(visit, namespace_and_name(quota))
@@ -77,7 +78,7 @@ async def quota_detail(visit: Visit) -> Screen:
         trees=[(tree, await visit.may("divide", "quotas", *tree.root.key)) for tree in trees],
         may_divide=await _may_divide(visit, quota),
         quota=fullness,
-        enforced=enforcement_of(quota, is_unbound=bindings == []) or {"status": "Unknown", "message": ""},
+        enforced=enforced or {"status": "Unknown", "message": ""},
         in_use=present.total if present and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
         refusals=await enforcement.refusals(visit, RefusalQuery(quota=namespace_and_name(quota))),
