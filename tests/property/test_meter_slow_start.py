@@ -7,13 +7,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from apis.meta.types.units import Nanos
+from quotaapi.kube.workloads import Workload, workload_of
 from quotaapi.meter.workloads.slow_start import (
     PendingCreate,
     Shape,
     SlowStart,
-    Workload,
     shape_of,
-    workload_of,
 )
 from tests.helpers.objects.builders import a_pod
 

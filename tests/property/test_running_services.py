@@ -3,8 +3,8 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
+from quotaapi.kube.workloads import Workload
 from quotaapi.meter.workloads.running_services import MAX_REMEMBERED, MEMORY_SECONDS, RunningServices, Use
-from quotaapi.meter.workloads.slow_start import Workload
 from tests.helpers.fakes.clock import Clock
 
 SERVICES = [Workload("shop", "Deployment", "web"), Workload("lab", "Deployment", "web")]

@@ -135,7 +135,7 @@ class QuotaAccount:
             return None
         return (
             f"quota {self.quota.namespace}/{self.quota.name}: {'; '.join(map(str, waived))}; "
-            "this is admitted and billed because it belongs to a running service, which only limits can refuse"
+            "this is admitted and billed, because only limits can refuse a running service or a growing volume"
         )
 
     def warn(self, asked: Usage, tolerated: Iterable[Shortage] = ()) -> str | None:

@@ -102,8 +102,9 @@ class AdmittedRequest:
 
     If the scheduler creates a ResourceClaim for a pod, `for_pod` is that pod's uid (see `pricing.extended_resources`).
 
-    `for_service` says whether the request keeps a service running (see `running_services`). If a spent budget refuses
-    a service's request, `budget_note` tells its author why. Neither is read back from a claim.
+    `for_service` says whether the request keeps a service running, which depends on the types of `devices` that it asks
+    for (see `running_services`). If a spent budget refuses a service's request, `budget_note` tells its author why.
+    None of the three is read back from a claim.
     """
 
     id: str
@@ -113,6 +114,7 @@ class AdmittedRequest:
     for_pod: str = ""
     for_service: bool = field(default=False, compare=False)
     budget_note: str = field(default="", compare=False)
+    devices: frozenset[str] = field(default=frozenset(), compare=False)
 
     def created(self, uids: Container[str]) -> bool:
         """Reports whether this request creates an object with one of the `uids`."""

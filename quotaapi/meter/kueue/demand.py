@@ -46,7 +46,7 @@ async def metrics_of(service: MeterService, workload: Object) -> frozenset[str]:
             except ValueError:
                 continue
             metrics |= await _priced(pods, key, {**template, "spec": spec})
-            metrics |= pods.shared_device_metrics(key.namespace, template)
+            metrics |= pods.shared_device_metrics(key.namespace, template) & service.context.limited
     if devices := denying_inventory(service, RESOURCE_CLAIMS, key.namespace):
         metrics |= await _device_metrics(devices, key.namespace, templates)
     return frozenset(metrics)

@@ -22,6 +22,7 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key, key_of
+from quotaapi.kube.workloads import Workload, workload_of
 from quotaapi.meter.claims import rule
 from quotaapi.meter.claims.client import ClaimRefused
 from quotaapi.meter.cluster.context import MeterContext
@@ -36,7 +37,7 @@ from quotaapi.meter.webhook.request_price import price_request, quote_warnings
 from quotaapi.meter.webhook.reservation import record_request
 from quotaapi.meter.webhook.scale import replicas_of, scaled
 from quotaapi.meter.workloads.attribution import attribution_of, owning_pod_key
-from quotaapi.meter.workloads.slow_start import Shape, Workload, shape_of, workload_of
+from quotaapi.meter.workloads.slow_start import Shape, shape_of
 
 DEADLINE_SECONDS: Final = 8.0
 """The time limit for one review. It is shorter than the webhook's timeout, so that the user gets a useful error."""

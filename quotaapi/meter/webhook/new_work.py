@@ -3,17 +3,18 @@
 from dataclasses import replace
 
 from admission.meter_pricing.quote import wants_quote
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
+from quotaapi.kube.workloads import Workload, controller_of, service_of, workload_of
 from quotaapi.meter.claims.rule import AdmittedRequest
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.pricing.built_in import is_gated
-from quotaapi.meter.workloads.running_services import MEMORY_SECONDS, owning_pod, service_of
-from quotaapi.meter.workloads.slow_start import Workload, workload_of
+from quotaapi.meter.workloads.running_services import MEMORY_SECONDS
 
 
 async def with_service(
@@ -23,17 +24,22 @@ async def with_service(
 
     `inventory` belongs to the object's own Meter, and `pods` to the Meter `pods`.
     """
+    # A database whose volume is full is as unavailable as one without a pod.
+    if inventory.name == VOLUME_CLAIMS and text_at(request, "oldObject", "status", "phase") == "Bound":
+        note = "the budget also keeps volumes from growing, because its whenSpent is not Deny"
+        return replace(admitted, for_service=True, budget_note=note)
     service = await _service(request, inventory, pods)
     if service is None:
         return admitted
+    running = inventory.context.running_services
     # The scheduler's ResourceClaim only stands for devices that its pod has been admitted with.
-    metrics = () if admitted.for_pod else (*admitted.amounts, *admitted.increased)
-    unused = inventory.context.running_services.unused(service, {PODS, *metrics})
+    unused = running.unused(service, {PODS} if admitted.for_pod else {PODS, *admitted.devices})
     if not unused:
         note = "the budget also stops running services, because its whenSpent is not Deny"
         return replace(admitted, for_service=True, budget_note=note)
-    lack = "has had no running pod" if PODS in unused else f"has not used {', '.join(sorted(unused))}"
-    note = f"this counts as new work, because the {service.kind} {lack} in the last {MEMORY_SECONDS // 60} minutes"
+    unseen = "run a pod" if PODS in unused else f"use {some_names(unused)}"
+    when = "since the meter started" if running.has_just_started else f"in the last {MEMORY_SECONDS // 60} minutes"
+    note = f"this counts as new work, because the meter has not seen the {service.kind} {unseen} {when}"
     return replace(admitted, budget_note=note)
 
 
@@ -46,9 +52,9 @@ async def _service(request: Object, inventory: Inventory, pods: Inventory | None
     if old or pods is None or inventory.name not in (RESOURCE_CLAIMS, VOLUME_CLAIMS):
         return None
     owner = workload_of(new)
-    if owner and (uid := owning_pod(new)):
-        return await _service_of_pod(pods, Key(owner.namespace, owner.name), uid)
-    # `kubectl quota why` asks about a pod that doesn't exist yet, so it names the pod's controller instead.
+    if owner and owner.kind == "Pod":
+        return await _service_of_pod(pods, Key(owner.namespace, owner.name), text_at(controller_of(new), "uid"))
+    # `kubectl quota why` asks about a pod that doesn't exist yet, so it names the pod's service instead.
     return owner if wants_quote(request) else None
 
 

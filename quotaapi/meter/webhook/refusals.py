@@ -28,13 +28,13 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 from quotaapi.kube.keys import Key, key_of
+from quotaapi.kube.workloads import Workload
 from quotaapi.meter.claims.client import ClaimRefused
 from quotaapi.meter.claims.rule import AdmittedRequest
 from quotaapi.meter.cluster.hub import directions
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.pricing.built_in import is_gated
-from quotaapi.meter.workloads.slow_start import Workload
 
 _MAX_EVENT_MESSAGE: Final = 1024
 _EVENT_LIFETIME: Final = timedelta(minutes=10)

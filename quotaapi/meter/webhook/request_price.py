@@ -4,6 +4,7 @@ import secrets
 
 from admission.meter_pricing.quote import ONLY_WARNS, quote
 from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, WARN
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
@@ -47,10 +48,13 @@ async def price_request(
     increase = set(rule.excess(amounts, before if isinstance(before, dict) else {}))
     if isinstance(before, dict) and not increase:
         return None
+    devices = inventory.pricer.device_types(priced.price)
     if PODS in increase:
-        increase |= inventory.shared_device_metrics(key_of(new).namespace, new)
+        shared = inventory.shared_device_metrics(key_of(new).namespace, new)
+        increase |= shared & limited
+        devices |= {metric for metric in shared if metric.endswith(DEVICES_OF_CLASS)}
     base = version_of(old) if old else rule.Version(version_of(new).uid, "")
-    return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase), for_pod)
+    return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase), for_pod, devices=devices)
 
 
 async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:

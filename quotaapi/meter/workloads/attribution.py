@@ -14,7 +14,7 @@ from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
-from quotaapi.meter.workloads.slow_start import workload_of
+from quotaapi.kube.workloads import top_level_workload_of
 
 FRAMEWORKS: Final = {
     "dag_id": "DAG",
@@ -80,11 +80,7 @@ def _kind_and_name(obj: Object) -> tuple[str, str]:
     for key, kind in FRAMEWORKS.items():
         if key in labels and (name := text_at(labels, key)):
             return kind, name
-    _, kind, name = workload_of(obj) or ("", "", "")
-    # A Deployment names its ReplicaSets by appending this label's value to its own name.
-    suffix = f"-{text_at(labels, 'pod-template-hash')}"
-    if kind == "ReplicaSet" and suffix != "-" and name.endswith(suffix):
-        return "Deployment", name.removesuffix(suffix)
+    _, kind, name = top_level_workload_of(obj) or ("", "", "")
     return kind, name
 
 

@@ -3,14 +3,14 @@
 Kubernetes moves a pod by deleting it and creating another. If a spent budget refused every new pod, a cluster upgrade
 would take down the team's Deployments, or hang on their PodDisruptionBudgets.
 
-A *service* is a controller whose pods have `restartPolicy: Always`, unless Kueue queues them. **A budget with
-`whenSpent: Deny` admits a service's new pod if the service has been running with all of that pod's metrics in the last
-half hour.** Amounts aren't compared, so only limits bound a service (decision 94). Metrics are, because a web server
-could otherwise turn into a training run on GPUs.
+`quotaapi.kube.workloads.service_of` says what a service is. **A budget with `whenSpent: Deny` admits a service's new
+pod if the service has been running in the last half hour, with every type of device that the pod asks for.** Devices
+are compared because a web server could otherwise turn into a training run on GPUs. Nothing else is, so only limits
+bound a service, and a new LimitRange or sidecar doesn't stop it (decision 94).
 
-**Devices and volumes.** The metrics of a pod's ResourceClaims and ephemeral volumes count as the service's too.
-Other Meters watch those objects, and their events can come before or after the pod's. So they are filed under the pod's
-uid, and only linked to a service when that is needed.
+**ResourceClaims.** The devices in a pod's ResourceClaims count as the service's too. Another Meter watches those
+objects, and their events can come before or after the pod's. So they are filed under the pod's uid, and only linked to
+a service when that is needed.
 
 **Dead nodes.** Here, a pod runs from its start until it has finished or is gone. That includes a terminating pod on a
 dead node, although it is no longer charged. A StatefulSet can't replace such a pod until somebody removes the node,
@@ -20,16 +20,12 @@ which can take much longer than half an hour.
 once all replicas have restarted. Until then, its controller's retries can reach a replica that remembers it.
 """
 
-import sys
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple, TypeVar
 
-from apis.meta.unstructured import at, list_at, text_at
-from apis.meta.values import Object
-from quotaapi.kube.kueue import is_queued
-from quotaapi.meter.workloads.slow_start import Workload, workload_of
+from quotaapi.kube.workloads import Workload
 
 _Key = TypeVar("_Key")
 
@@ -40,28 +36,10 @@ MAX_REMEMBERED: Final = 8192
 """The number of (service, metric) pairs to remember in each namespace. A tenant can rename a pod's owner endlessly."""
 
 
-def service_of(pod: Object) -> Workload | None:
-    """Returns the service that a pod belongs to, or None. All ReplicaSets of a Deployment are one service."""
-    owner = workload_of(pod)
-    if owner is None or text_at(pod, "spec", "restartPolicy") != "Always" or is_queued(pod):
-        return None
-    # A Deployment names its ReplicaSets by appending this label's value to its own name.
-    suffix = f"-{text_at(pod, 'metadata', 'labels', 'pod-template-hash')}"
-    if owner.kind == "ReplicaSet" and owner.name.endswith(suffix):
-        return Workload(owner.namespace, "Deployment", sys.intern(owner.name.removesuffix(suffix)))
-    return owner
-
-
-def owning_pod(obj: Object) -> str:
-    """Returns the uid of the pod that controls an object, such as an ephemeral volume, or an empty string."""
-    owners = (owner for owner in list_at(obj, "metadata", "ownerReferences") if at(owner, "controller"))
-    return next((text_at(owner, "uid") for owner in owners if at(owner, "kind") == "Pod"), "")
-
-
 class Use(NamedTuple):
-    """The metrics that the running object with this `uid` uses.
+    """The devices that the running object with this `uid` uses, as metrics. A pod also has the metric `pods`.
 
-    For a pod, `service` is its service. For a ResourceClaim or a volume, `pods` contains the uids of its pods.
+    For a pod, `service` is its service. For a ResourceClaim, `pods` contains the uids of its pods.
     """
 
     uid: str
@@ -72,7 +50,7 @@ class Use(NamedTuple):
 
 @lru_cache(maxsize=256)
 def interned(metrics: frozenset[str]) -> frozenset[str]:
-    """Returns one copy of equal sets. Most pods use the same metrics, and a set takes 700 bytes."""
+    """Returns one copy of equal sets. Most pods use the same metrics, and a set takes 200 bytes."""
     return metrics
 
 
@@ -81,13 +59,19 @@ class RunningServices:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
+        self._started = clock()
         self._pods: dict[Workload, dict[str, frozenset[str]]] = {}
         """The metrics of each service's running pods, by the pod's uid."""
         self._service_of_pod: dict[str, Workload] = {}
         self._attached: dict[str, dict[str, frozenset[str]]] = {}
-        """The metrics of devices and volumes, by their pod's uid and then by their own."""
+        """The metrics of ResourceClaims, by their pod's uid and then by their own."""
         self._last_used: OrderedDict[str, OrderedDict[tuple[Workload, str], float]] = OrderedDict()
         """When a service last stopped using a metric, by namespace. Both levels have the oldest entry first."""
+
+    @property
+    def has_just_started(self) -> bool:
+        """Whether this replica started within the last half hour, so that it may have missed a service's pods."""
+        return self._clock() < self._started + MEMORY_SECONDS
 
     def update(self, before: Use | None, after: Use | None) -> None:
         """Records a change to an object. None means that it isn't running, or is no longer watched."""

@@ -26,19 +26,15 @@ against accidents rather than attackers.
 """
 
 import math
-import re
-import sys
 from collections import OrderedDict
 from dataclasses import dataclass, field
 from itertools import takewhile
-from typing import Final, NamedTuple, NewType
+from typing import NamedTuple, NewType
 
 from admission.quota.model.usage import Usage
-from apis.meta.unstructured import at, list_at, text_at
+from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
-
-_JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-[0-9]{8}")
-"""Matches the name of a CronJob's Job: the CronJob's name, followed by the scheduled time in minutes since 1970."""
+from quotaapi.kube.workloads import Workload
 
 Shape = NewType("Shape", int)
 """A hash of the properties that stay the same when a controller retries an object under a new name.
@@ -46,28 +42,6 @@ Shape = NewType("Shape", int)
 These are the first word of its name, the images of its containers, and its charge. Labels, annotations, variables
 and volumes are left out, because they often contain the name, an index or a random suffix.
 """
-
-
-class Workload(NamedTuple):
-    """Identifies the owner that controls a group of objects, such as a ReplicaSet."""
-
-    namespace: str
-    kind: str
-    name: str
-
-
-def workload_of(obj: Object) -> Workload | None:
-    """Returns an object's controlling owner, or None if it has none. All Jobs of a CronJob count as that CronJob."""
-    for reference in list_at(obj, "metadata", "ownerReferences"):
-        if at(reference, "controller"):
-            kind = text_at(reference, "kind")[:63]
-            name = text_at(reference, "name")[:253]
-            if kind == "Job" and (job := _JOB_OF_CRON_JOB.fullmatch(name)):
-                kind = "CronJob"
-                name = job[1]
-            namespace = text_at(obj, "metadata", "namespace")
-            return Workload(*map(sys.intern, (namespace, kind, name)))
-    return None
 
 
 def shape_of(obj: Object, amounts: Usage) -> Shape:

@@ -10,21 +10,25 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
+import yaml
 
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, find_condition, list_at
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
+from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT, MAY_NOT_FIT
 from tests.helpers.clients.api import Api
+from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import assert_exact, current_revision
 from tests.helpers.facts import mentions
 from tests.helpers.fakes.kueue import MERGE
 from tests.helpers.kubernetes.batch_team import BatchTeam
 from tests.helpers.kubernetes.cluster import RealCluster
-from tests.helpers.kubernetes.metering import Metering, pods_in
+from tests.helpers.kubernetes.metering import Metering, a_definition, pods_in
 from tests.helpers.objects.builders import a_core, a_meter, a_pod
 from tests.helpers.waiting import until
 
@@ -59,10 +63,14 @@ class Site:
 
     async def fits(self, name: str, replicas: int) -> bool:
         """Runs `kubectl quota why` for a Deployment's manifest."""
+        return await self.why(self.workload("Deployment", name, replicas=replicas)) == 0
+
+    async def why(self, obj: Object) -> int:
+        """Returns the exit code of `kubectl quota why` for a manifest."""
         manifest = self.directory / "manifest.json"
-        manifest.write_bytes(codec.encode(self.workload("Deployment", name, replicas=replicas)))
+        manifest.write_bytes(codec.encode(obj))
         arguments = ["why", "-f", str(manifest), "-n", self.team.name, f"--kubeconfig={self.cluster.admin}"]
-        return await asyncio.to_thread(kubectl_quota, arguments) == 0
+        return await asyncio.to_thread(kubectl_quota, arguments)
 
     async def add_node(self, name: str) -> None:
         await self.team.post("/api/v1/nodes", {"metadata": {"name": name, "labels": {"team": self.team.name}}})
@@ -125,7 +133,7 @@ def _is_ready(pod: Object) -> bool:
 
 @pytest.fixture
 async def site(cluster: RealCluster, api: Api, metering: Metering, tmp_path: Path) -> AsyncIterator[Site]:
-    site = Site(cluster, BatchTeam(api, "services"), tmp_path)
+    site = Site(cluster, BatchTeam(api, f"services-{uuid4().hex[:8]}"), tmp_path)
     await site.team.create()
     async with asyncio.TaskGroup() as tasks:
         kubelets = tasks.create_task(until(site.run_pods, seconds=600))
@@ -155,10 +163,12 @@ async def test_services_survive_an_upgrade_under_a_spent_budget(site, metering, 
     await team.submit("batch", gpus=0, is_queued=False)
     await site.deploy("Deployment", "fresh", replicas=1)
     await site.until_refused("batch", "budget")
-    await site.until_refused("fresh", "no running pod")
+    await site.until_refused("fresh", "new work")
     assert [await site.fits("web", 3), await site.fits("web", 4), await site.fits("fresh", 1)] == [True, False, False]
-    assert mentions(" ".join(capsys.readouterr().out.split()), "running service", "no running pod")
+    assert mentions(" ".join(capsys.readouterr().out.split()), "running service", "new work")
 
+    defaults = {"limits": [{"type": "Container", "default": {"ephemeral-storage": "1Gi"}}]}
+    await team.post(f"/api/v1/namespaces/{team.name}/limitranges", a_core("LimitRange", "late", spec=defaults))
     # The DaemonSet's third pod fills the limit, so each drained pod has to wait for its predecessor's quota.
     await site.add_node("new")
     upgraded = FULL_SIZE | {"agent": 3}
@@ -167,6 +177,7 @@ async def test_services_survive_an_upgrade_under_a_spent_budget(site, metering, 
         await site.kubectl("drain", node, "--ignore-daemonsets")
     pods = await site.until_running(upgraded)
     assert Counter(pod["spec"]["nodeName"] for pod in pods) == {"new": 7, "old-1": 1, "old-2": 1}
+    assert sum("ephemeral-storage" in pod["spec"]["containers"][0]["resources"]["requests"] for pod in pods) >= 6
 
     await site.limit(11)
     await site.kubectl("set", "image", "deployment/web", "main=newer")
@@ -181,3 +192,55 @@ async def test_services_survive_an_upgrade_under_a_spent_budget(site, metering, 
 
     await until(all_are_billed)
     assert_exact(environment.etcd_url, "--from-revision", str(first_revision))
+
+
+def _a_pod_of(site: Site, kind: str, owner: str, *, revision: str = "", restart_policy: str = "Always") -> Object:
+    """Returns a pod as an operator would create it. The garbage collector ignores owners whose API is unknown."""
+    pod = a_pod(f"pod-{uuid4().hex}", site.team.name, {"cpu": "1"})
+    reference = {"apiVersion": "example.org/v1", "kind": kind, "name": owner, "uid": owner, "controller": True}
+    pod["metadata"] |= {"ownerReferences": [reference], "labels": {"app": kind, "rollouts-pod-template-hash": revision}}
+    pod["spec"] |= {"restartPolicy": restart_policy, "tolerations": [{"operator": "Exists"}]}
+    return pod
+
+
+def _a_rollout(site: Site, name: str, canary: Object, **container: object) -> Object:
+    rollout = site.workload("Rollout", name, replicas=1, strategy={"canary": canary})
+    rollout["spec"]["template"]["spec"]["containers"][0] |= container
+    return rollout | {"apiVersion": "argoproj.io/v1alpha1"}
+
+
+async def test_why_and_the_webhook_agree_about_rollouts_and_virtual_machines(site, metering, cluster) -> None:
+    team = site.team
+    definition = a_definition("rollouts", name="v1alpha1") | {"metadata": {"name": "rollouts.argoproj.io"}}
+    definition["spec"]["group"] = "argoproj.io"
+    await asyncio.to_thread(cluster.apply, definition)
+    await site.add_node("only")
+    pods = pods_in(team.name)
+    await team.post(pods, _a_pod_of(site, "ReplicaSet", "shop-v1", revision="v1"))
+    await team.post(pods, _a_pod_of(site, "VirtualMachineInstance", "desktop", restart_policy="Never"))
+    await site.until_running({"ReplicaSet": 1, "VirtualMachineInstance": 1})
+    await team.spend_budget(CPU, period="Once")
+    await asyncio.to_thread(metering.start)
+    await asyncio.to_thread(metering.enforce, a_meter(namespaceSelector={"matchLabels": {"team": team.name}}))
+    await site.kubectl("wait", "--for=condition=Established", "crd/rollouts.argoproj.io")
+    await team.post(f"/apis/argoproj.io/v1alpha1/namespaces/{team.name}/rollouts", _a_rollout(site, "shop", {}))
+
+    async def answers(pod: Object) -> tuple[int, int]:
+        return await site.why(pod), (await team.api.request("POST", pods, pod)).status
+
+    assert await site.why(_a_rollout(site, "shop", {}, image="fixed")) == 0
+    assert await site.why(_a_rollout(site, "shop", {"steps": [{"experiment": {}}]}, image="fixed")) == MAY_NOT_FIT
+    with_gpu = {"limits": {"cpu": "1", "nvidia.com/gpu": "1"}}
+    assert await site.why(_a_rollout(site, "shop", {}, resources=with_gpu)) == DOES_NOT_FIT
+    assert await site.why(_a_rollout(site, "other", {})) == DOES_NOT_FIT
+    assert await answers(_a_pod_of(site, "ReplicaSet", "shop-v2", revision="v2")) == (0, 201)
+    assert await answers(_a_pod_of(site, "VirtualMachineInstance", "desktop", restart_policy="Never")) == (0, 201)
+    new_machine = _a_pod_of(site, "VirtualMachineInstance", "other", restart_policy="Never")
+    assert await answers(new_machine) == (DOES_NOT_FIT, 403)
+
+    only_warning = yaml.safe_load(example("docs/tasks/budgets.md", "production"))
+    only_warning["metadata"]["namespace"] = team.name
+    only_warning["spec"]["namespaceSelector"]["matchLabels"]["team"] = team.name
+    await team.api.have(only_warning)
+    await team.patch(f"namespaces/{team.name}/quotas/quota", {"spec": {"budget": None}})
+    await team.post(pods, new_machine)

@@ -19,6 +19,7 @@ from quotaapi.console.plugin.why.workloads import (
     ordinal_of,
     ordinals,
 )
+from quotaapi.kube.workloads import controller_of
 
 ClaimKey = tuple[str, str]
 """Identifies a claim that is created for each pod, by the claim's kind and its name in the pod's spec."""
@@ -41,7 +42,7 @@ def _belongs_to(pod: Object, workload: Object) -> bool:
     name = name_of(workload)
     if kind == "Pod":
         return name_of(pod) == name
-    owner = next((entry for entry in list_at(pod, "metadata", "ownerReferences") if entry.get("controller")), None)
+    owner = controller_of(pod)
     if kind in ("StatefulSet", "DaemonSet", "Job") or text_at(owner, "kind") == kind:
         return (text_at(owner, "kind"), text_at(owner, "name")) == (kind, name)
     between = "Job" if kind == "CronJob" else "ReplicaSet"

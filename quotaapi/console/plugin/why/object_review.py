@@ -177,7 +177,7 @@ def has_unknown_controller(obj: Object) -> bool:
     group = group_of(obj)
     if "." not in group or any(f".{group}".endswith(f".{name}.k8s.io") for name in _KUBERNETES):
         return text_at(obj, "kind") == "Gateway"  # Its controller isn't part of Kubernetes, and may run a proxy.
-    return _PASSIVE.isdisjoint((group, obj["kind"]))
+    return _PASSIVE.isdisjoint((group, obj["kind"])) and not workloads.is_plain_rollout(obj)
 
 
 def _unknown_controller(need: Need) -> Doubt:

@@ -70,7 +70,7 @@ class WorkloadReview:
         if self._workload["kind"] != "CronJob" and at(self._workload, "spec", "strategy", "type") != "Recreate":
             surge = workloads.max_surge(self._workload, replicas)
             need.surge.update(rollout_surge(replica, replicas - len(kept), old, surge))
-            if self._workload["kind"] == "Deployment" and replicas > len(kept):
+            if self._workload["kind"] in ("Deployment", "Rollout") and replicas > len(kept):
                 need.terminating.update(summed(old))
         self._describe(replicas, len(pods))
         if autoscaler is None:
@@ -162,7 +162,7 @@ class WorkloadReview:
 
     async def _pod_price(self, pod: Object) -> Price:
         manifest = self._lookup.manifest
-        pod = manifest.with_default_resources(self._owned(pod))
+        pod = manifest.with_default_resources(pod)
         price = await self._pricing.price(POD_TYPE, pod)
         for quota, metric in manifest.missing_resources(price.admitted or pod):
             self._need.doubts.append(Doubt(f"{quota} refuses containers without {metric}."))
@@ -200,18 +200,11 @@ class WorkloadReview:
                 else:
                     self._need.doubts.append(Doubt(f"ResourceClaimTemplate/{name} is missing, or you can't read it."))
         return {
-            (claim["kind"], name): await self._pricing.price(await lookup.type_of(claim), self._owned(claim))
+            (claim["kind"], name): await self._pricing.price(
+                await lookup.type_of(claim), workloads.for_service_of(pod, claim)
+            )
             for name, claim in claims
         }
-
-    def _owned(self, obj: Object) -> Object:
-        """Makes the stored workload an object's controller, so that the meter can recognize a running service."""
-        stored = self._stored
-        if stored is None or stored["kind"] == "Pod":
-            return obj
-        owner = {field: stored[field] for field in ("apiVersion", "kind")}
-        owner |= {"name": name_of(stored), "uid": text_at(stored, "metadata", "uid"), "controller": True}
-        return obj | {"metadata": obj["metadata"] | {"ownerReferences": [owner]}}
 
     def _describe(self, replicas: int, admitted: int) -> None:
         kind = self._workload["kind"]

@@ -1,6 +1,6 @@
 """Predicts what the controller of a workload, such as a Deployment, will create. Nothing here does I/O.
 
-It follows the controllers of Kubernetes 1.34. A bare pod counts as a workload with one replica.
+It follows the controllers of Kubernetes 1.34 and of Argo Rollouts. A bare pod counts as a workload with one replica.
 """
 
 from collections.abc import Iterator, Mapping
@@ -9,11 +9,17 @@ from typing import Any, Final
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.plugin.why.manifest import name_of, title_of
+from quotaapi.console.plugin.why.manifest import group_of, name_of, title_of
 from quotaapi.console.plugin.why.needs import Timing
+from quotaapi.kube.workloads import controller_of, service_of
 
-ROLLING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet")
+ROLLING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "Rollout")
 """The kinds that replace their pods when the pod template changes."""
+
+_UNPREDICTABLE_IN_ROLLOUTS: Final = frozenset(
+    ("analysis", "dynamicStableScale", "experiment", "postPromotionAnalysis", "prePromotionAnalysis", "setCanaryScale")
+)
+"""The fields of a Rollout's strategy that can start other pods, or change the number of its own."""
 
 _DAEMON_TOLERATIONS: Final = (
     {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute"},
@@ -28,19 +34,43 @@ _DAEMON_TOLERATIONS: Final = (
 def pod_of(workload: Object) -> Object | None:
     """Returns one of a workload's pods, or None if the object isn't a workload.
 
-    The pod has no scheduling gates, because it only counts against quotas once they are removed.
+    The pod has no scheduling gates, because it only counts against quotas once they are removed. It has an
+    owner, so that the meter can recognize a running service.
     """
     template = workload if workload["kind"] == "Pod" else _spec_of(workload).get("template")
     if not list_at(template, "spec", "containers"):
         return None
     pod = instance_of("v1", "Pod", workload, template)
+    if owner := controller_of(workload) if workload["kind"] == "Pod" else _reference_to(workload):
+        pod = _owned_by(owner, pod)
     spec = pod["spec"]
+    spec.setdefault("restartPolicy", "Always")
     spec.pop("schedulingGates", None)
     if names := [name_of(claim) for claim in list_at(workload, "spec", "volumeClaimTemplates")]:
         # A StatefulSet's controller adds these volumes, without which the pod is invalid.
         spec["volumes"] = [volume for volume in list_at(spec, "volumes") if at(volume, "name") not in names]
         spec["volumes"] += [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]
     return pod
+
+
+def for_service_of(pod: Object, claim: Object) -> Object:
+    """Makes a pod's service the owner of its claim, since the meter can't look up a pod that doesn't exist."""
+    service = service_of(pod)
+    owner = controller_of(pod)
+    return _owned_by(owner | {"kind": service.kind, "name": service.name}, claim) if service and owner else claim
+
+
+def _reference_to(workload: Object) -> Object | None:
+    if not name_of(workload):
+        return None
+    uid = text_at(workload, "metadata", "uid") or "dry-run"
+    return {"apiVersion": workload["apiVersion"], "kind": workload["kind"], "name": name_of(workload), "uid": uid}
+
+
+def _owned_by(owner: Object, obj: Object) -> Object:
+    # Setting `blockOwnerDeletion` can require a permission that the user lacks.
+    reference = owner | {"controller": True, "blockOwnerDeletion": False}
+    return obj | {"metadata": obj["metadata"] | {"ownerReferences": [reference]}}
 
 
 def instance_of(api_version: str, kind: str, owner: Object, template: object) -> Object:
@@ -71,10 +101,21 @@ def max_surge(workload: Object, replicas: int) -> int:
     strategy = _strategy_of(workload)
     if strategy.get("type") == "Recreate":
         return 0
-    surge = at(strategy, "rollingUpdate", "maxSurge")
+    if "blueGreen" in strategy or at(strategy, "canary", "trafficRouting"):
+        return replicas  # The old version stays at its full size until the new one has taken over.
+    surge = at(strategy, "canary" if "canary" in strategy else "rollingUpdate", "maxSurge")
     if surge is None:
-        surge = "25%" if workload["kind"] == "Deployment" else 0
+        surge = "25%" if workload["kind"] in ("Deployment", "Rollout") else 0
     return -(-replicas * int(surge.removesuffix("%")) // 100) if isinstance(surge, str) else int(surge)
+
+
+def is_plain_rollout(obj: Object) -> bool:
+    """Reports whether an object is an Argo Rollout whose pods follow from its template and `max_surge` alone."""
+    if (group_of(obj), obj["kind"]) != ("argoproj.io", "Rollout") or not at(obj, "spec", "template"):
+        return False
+    strategy = _strategy_of(obj)
+    settings = (dict_at(strategy, "blueGreen"), dict_at(strategy, "canary"), *list_at(strategy, "canary", "steps"))
+    return all(_UNPREDICTABLE_IN_ROLLOUTS.isdisjoint(dict_at(fields)) for fields in settings)
 
 
 def is_updated_automatically(workload: Object, pod: Object) -> bool:

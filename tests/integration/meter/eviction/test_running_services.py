@@ -9,11 +9,12 @@ from uuid import uuid4
 
 import pytest
 
+from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory.cache import Inventory
-from quotaapi.meter.workloads.running_services import MEMORY_SECONDS
+from quotaapi.meter.workloads.running_services import MEMORY_SECONDS, RunningServices
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
 from tests.helpers.fakes.kube_apiserver import RESOURCES, Served
@@ -53,6 +54,20 @@ class Shop:
         pod["metadata"]["labels"] = {"pod-template-hash": revision}
         pod["spec"] |= {"restartPolicy": "Always", **spec}
         return pod
+
+    def pod_with(self, *resources: str) -> Object:
+        pod = self.pod()
+        pod["spec"]["containers"][0]["resources"]["requests"] |= dict.fromkeys(resources, "1")
+        return pod
+
+    async def spend(self, meter: str, metric: str, amount: str) -> None:
+        """Adds another Meter, and a spent budget for one of its metrics."""
+        scene = self.scene
+        await scene.change_quota(budget={"metrics": {metric: amount}})
+        await scene.api.have(a_meter(meter), a_claim("spender", {metric: amount}, namespace=scene.team, binding=None))
+        scene.meter.pass_time(3600)
+        await scene.api.delete("QuotaClaim", scene.team, "spender")
+        await until(lambda: meter in scene.meter.service.inventories and metric in scene.meter.service.context.limited)
 
     async def store(self, obj: Object, meter: str = PODS) -> Object:
         """Creates an object without asking the meter."""
@@ -107,17 +122,72 @@ async def test_a_service_can_update_but_new_work_is_refused(shop) -> None:
     await shop.store(shop.pod("pending"))
     for pod in (shop.pod(), *others):
         await shop.run(pod)
-    with_memory = shop.pod()
-    with_memory["spec"]["containers"][0]["resources"]["requests"]["memory"] = "1Gi"
 
     assert await shop.refusal(shop.pod(revision="v2")) == ""
-    assert mentions(await shop.refusal(with_memory), "Deployment", "requests.memory")
-    assert mentions(await shop.refusal(shop.pod("pending")), "no running pod")
+    assert mentions(await shop.refusal(shop.pod("pending")), "Deployment", "run a pod")
     for pod in others:
         assert await shop.refusal(pod)
 
     await shop.scene.change_quota(budget={"whenSpent": "Evict"})
     assert mentions(await shop.refusal(shop.pod()), "whenSpent")
+
+
+@pytest.mark.parametrize("had", ["example.com/made-up", "nvidia.com/mig-1g.made-up"])
+async def test_a_service_can_add_anything_but_a_type_of_device(shop, had) -> None:
+    await shop.run(shop.pod_with(had))
+
+    assert await shop.refusal(shop.pod_with(had, "memory", "ephemeral-storage", "hugepages-2Mi")) == ""
+    assert mentions(await shop.refusal(shop.pod_with("nvidia.com/gpu")), "Deployment", GPU)
+    assert mentions(await shop.refusal(shop.pod_with(had, "example.com/fpga")), "requests.example.com/fpga")
+
+
+async def test_a_rollout_can_update_and_a_virtual_machine_can_migrate(shop) -> None:
+    def of_rollout(name: str, revision: str) -> Object:
+        pod = shop.pod(name, revision)
+        pod["metadata"]["labels"] = {"rollouts-pod-template-hash": revision}
+        return pod
+
+    def of_machine(name: str) -> Object:
+        pod = shop.pod(restartPolicy="Never")
+        pod["metadata"] |= owned_by("VirtualMachineInstance", name)
+        return pod
+
+    await shop.run(of_rollout("shop", "v1"))
+    await shop.run(of_machine("desktop"))
+
+    assert await shop.refusal(of_rollout("shop", "v2")) == ""
+    assert await shop.refusal(of_machine("desktop")) == ""
+    assert mentions(await shop.refusal(of_rollout("other", "v1")), "Rollout")
+    assert mentions(await shop.refusal(of_machine("other")), "VirtualMachineInstance")
+
+
+async def test_a_bound_volume_can_grow(scene, shop) -> None:
+    await shop.spend(VOLUME_CLAIMS, "requests.storage", "1Gi")
+    bound = await shop.store({"metadata": {"name": "bound"}, **VOLUME}, VOLUME_CLAIMS)
+    pending = await shop.store({"metadata": {"name": "pending"}, "spec": VOLUME["spec"]}, VOLUME_CLAIMS)
+    larger = {"spec": {"resources": {"requests": {"storage": "2Gi"}}}}
+
+    assert await shop.refusal(bound | larger, VOLUME_CLAIMS, old=bound) == ""
+    assert await shop.refusal(pending | larger, VOLUME_CLAIMS, old=pending)
+    await scene.change_quota(budget={"whenSpent": "Evict"}, metrics={"requests.storage": "10Gi"})
+    assert mentions(await shop.refusal(bound | larger, VOLUME_CLAIMS, old=bound), "whenSpent")
+
+
+async def test_a_running_pod_cannot_be_resized(shop) -> None:
+    running = await shop.run(shop.pod())
+    larger = a_pod("larger", shop.scene.team, {"cpu": "2"})["spec"]["containers"]
+
+    assert await shop.refusal(running | {"spec": running["spec"] | {"containers": larger}}, old=running)
+
+
+async def test_a_refusal_only_claims_what_the_meter_has_seen(scene, shop) -> None:
+    context = scene.meter.service.context
+    context.running_services = RunningServices(context.settings.unix_time)
+
+    scene.meter.pass_time(MEMORY_SECONDS - 1)
+    assert mentions(await shop.refusal(shop.pod()), "since the meter started")
+    scene.meter.pass_time(1)
+    assert mentions(await shop.refusal(shop.pod()), "30 minutes")
 
 
 async def test_a_service_is_remembered_for_half_an_hour_even_if_the_meter_is_edited(scene, shop) -> None:
@@ -180,16 +250,12 @@ async def test_another_pod_does_not_inherit_the_exception_with_the_claim(shop) -
     ("meter", "metric", "amount", "content"),
     [(VOLUME_CLAIMS, "requests.storage", "1Gi", VOLUME), (RESOURCE_CLAIMS, GPU, "1", DEVICE)],
 )
-async def test_a_new_pod_gets_the_volumes_and_devices_that_its_service_had(
+async def test_a_new_pod_gets_its_volumes_and_the_devices_that_its_service_had(
     shop, monkeypatch, meter, metric, amount, content
 ) -> None:
     scene = shop.scene
     monkeypatch.setitem(RESOURCES, "resourceclaims", Served("resource.k8s.io/v1", "ResourceClaim"))
-    await scene.change_quota(budget={"metrics": {metric: amount}})
-    await scene.api.have(a_meter(meter), a_claim("spender", {metric: amount}, namespace=scene.team, binding=None))
-    scene.meter.pass_time(3600)
-    await scene.api.delete("QuotaClaim", scene.team, "spender")
-    await until(lambda: meter in scene.meter.service.inventories and metric in scene.meter.service.context.limited)
+    await shop.spend(meter, metric, amount)
 
     def made_for(pod: Object) -> Object:
         name = pod["metadata"]["name"]
@@ -206,6 +272,9 @@ async def test_a_new_pod_gets_the_volumes_and_devices_that_its_service_had(
     new = await shop.store(shop.pod())
 
     assert await shop.refusal(made_for(new), meter) == ""
-    assert mentions(await shop.refusal(made_for(without), meter), "has not used", metric)
+    if meter == RESOURCE_CLAIMS:
+        assert mentions(await shop.refusal(made_for(without), meter), "new work", f"gpu.nvidia.com{DEVICES_OF_CLASS}")
+    else:
+        assert await shop.refusal(made_for(without), meter) == ""
     assert await shop.refusal(made_for(old), meter)
     assert await shop.refusal(made_for(new) | {"metadata": {"name": "data", "namespace": scene.team}}, meter)

@@ -6,8 +6,8 @@ import pytest
 
 from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
+from quotaapi.kube.workloads import workload_of
 from quotaapi.meter.workloads.attribution import FRAMEWORKS, Attribution, attribution_of, owning_pod_key
-from quotaapi.meter.workloads.slow_start import workload_of
 from tests.helpers.objects.builders import a_meter
 from tests.helpers.server.process import ROOT
 
@@ -16,6 +16,7 @@ from tests.helpers.server.process import ROOT
     ("kind", "name", "workload"),
     [
         ("ReplicaSet", "web-api-5d4f", "Deployment/web-api"),
+        ("ReplicaSet", "web-api-77c8", "Rollout/web-api"),
         ("ReplicaSet", "web-api", "ReplicaSet/web-api"),
         ("Job", "backup-29384756", "CronJob/backup"),
         ("Job", "backup-2", "Job/backup-2"),
@@ -24,7 +25,10 @@ from tests.helpers.server.process import ROOT
 )
 def test_a_workload_is_told_from_the_name_of_the_controller(kind, name, workload) -> None:
     owners = [{"kind": "Other", "name": "x"}, {"kind": kind, "name": name, "controller": True}]
-    metadata = {"ownerReferences": owners, "labels": {"pod-template-hash": "5d4f"}}
+    metadata = {
+        "ownerReferences": owners,
+        "labels": {"pod-template-hash": "5d4f", "rollouts-pod-template-hash": "77c8"},
+    }
 
     assert attribution_of({"metadata": metadata}, ()).workload == workload
 
