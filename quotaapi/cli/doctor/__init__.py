@@ -5,6 +5,7 @@ may have turned on the emergency switch. Advice about a symptom is useless at be
 which the components depend on each other, and a check that depends on a broken component is reported as skipped.
 
     state            reads the cluster; everything else only looks at the result
+    retries          adds to the state what would happen to the pods that controllers are waiting to create
     findings         defines what a check returns
     pods             explains why a pod isn't ready
     node_checks      dead nodes, and replicas that share a node
@@ -13,6 +14,7 @@ which the components depend on each other, and a check that depends on a broken 
     cluster_checks   a member's connection to its hub, and the hub's MeteredClusters
     setting_checks   Meters, prices, quotas and policies
     device_checks    GPUs and other devices that teams could use for free
+    workload_checks  the teams' workloads that lack pods
     dependencies     finds the namespaces that quotaapi depends on
     command          orders the checks, and prints the result
 """

@@ -15,6 +15,7 @@ from quotaapi.cli.doctor import (
     serving_checks,
     setting_checks,
     storage_checks,
+    workload_checks,
 )
 from quotaapi.cli.doctor.findings import NEEDS_API, Finding, Severity
 from quotaapi.cli.doctor.state import ClusterState, read_state
@@ -59,6 +60,7 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "Quotas": _with_api(setting_checks.check_quotas),
     "Devices": _with_api(device_checks.check_devices),
     "Kueue": setting_checks.check_kueue,
+    "Workloads": workload_checks.check_workloads,
 }
 """The hub's checks by title. Each one comes after those whose failure could make it fail too."""
 
@@ -74,6 +76,7 @@ MEMBER_CHECKS: Final[Mapping[str, _Check]] = {
     "Dependencies": setting_checks.check_dependencies,
     "Deletion policy": setting_checks.check_deletion_policy,
     "Kueue": setting_checks.check_kueue,
+    "Workloads": workload_checks.check_workloads,
 }
 
 
@@ -114,7 +117,7 @@ def _report(state: ClusterState) -> int:
     if not any(finding.severity is Severity.ERROR for _, finding in found):
         return 0
     print("\nFix the first error, wait a minute, and run this command again.")
-    if state.webhooks and (state.probe_error or not state.has_api):
+    if state.is_webhook_failing:
         print('To admit pods meanwhile, see docs/tasks/troubleshooting.md, "The emergency switch".')
     return 1
 

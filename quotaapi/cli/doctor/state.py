@@ -14,6 +14,7 @@ from apis.meta.clock import utc_now
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
+from quotaapi.cli.doctor.retries import Retries, read_retries
 from quotaapi.cli.register.objects import NAME
 from quotaapi.console.client.hub import HubInfo, find_hub
 from quotaapi.kube import kueue
@@ -102,6 +103,7 @@ class ClusterState:
     kueue_versions: Sequence[str] = ()
     kueue_error: str = ""
     has_kueue_webhook: bool = False
+    retries: Retries = field(default_factory=Retries)
 
     @property
     def webhooks(self) -> Sequence[Object]:
@@ -113,6 +115,11 @@ class ClusterState:
         if self.hub:
             return all(reason == NOT_READY for reason in self.hub_faults or ())
         return self.api_service is not None and not self.api_error
+
+    @property
+    def is_webhook_failing(self) -> bool:
+        """Whether the webhook is installed, but can't check any pod."""
+        return bool(self.webhooks and (self.probe_error or not self.has_api))
 
     @property
     def cluster_name(self) -> str:
@@ -164,7 +171,7 @@ async def read_state(client: KubeClient) -> ClusterState:
     if api_service is None and (hub := await find_hub(client)):
         state = replace(state, hub=hub, namespace=hub.meter_namespace)
     of_api = (_with_hub_faults,) if state.hub else (_with_api, _with_claims, _with_health)
-    for extend in (_with_own_namespace, *of_api, _with_probe, _with_kueue):
+    for extend in (_with_own_namespace, *of_api, _with_probe, _with_kueue, _with_retries):
         state = await extend(client, state)
     return state
 
@@ -306,6 +313,12 @@ async def _with_kueue(client: KubeClient, state: ClusterState) -> ClusterState:
     except KubeError as error:
         return replace(state, kueue_error=error.message.strip())
     return replace(state, deactivated=keys)
+
+
+async def _with_retries(client: KubeClient, state: ClusterState) -> ClusterState:
+    if state.is_webhook_failing:
+        return state
+    return replace(state, retries=await read_retries(client))
 
 
 async def _by_name(client: KubeClient, path: str) -> dict[str, Object]:

@@ -13,6 +13,7 @@ from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, format_of
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.refusal_causes import (
     NOTE,
+    OBJECTION,
     WORTH_A_RETRY,
     ExceededLimit,
     ExhaustedBudget,
@@ -41,7 +42,9 @@ _EVENT_LIFETIME: Final = timedelta(minutes=10)
 
 
 def forbidden(inventory: Inventory, key: Key, why: str, causes: Sequence[Object] = ()) -> StatusError:
+    """Returns a 403 error. It always has a cause, so that clients can tell it from the refusals of other webhooks."""
     resource = inventory.resource
+    causes = causes or [{"reason": OBJECTION, "message": why}]
     details = {"name": key.name, "group": resource.group, "kind": resource.plural, "causes": causes}
     message = f"{inventory.name} {go_quote(key.name)} is forbidden: {why}"
     return StatusError(

@@ -2,6 +2,8 @@
 
 from collections.abc import Iterator, Sequence
 
+from rich.text import Text
+
 from apis.garden.v1beta1.common.fields import amount_text
 from apis.garden.v1beta1.common.metric_names import format_of
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
@@ -11,6 +13,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.console.client.error_messages import objections
 from quotaapi.console.plugin.view import Row, View
+from quotaapi.console.plugin.why.backoff import LONGEST_WAIT
 from quotaapi.console.plugin.why.shortages import metric_row, shortage_text
 from quotaapi.console.plugin.why.verdict import EXCEEDED_QUOTA
 from quotaapi.console.plugin.words import counted
@@ -33,6 +36,10 @@ def print_review(view: View, status: Object) -> None:
         view.line(text)
     for warning in status.get("warnings", ()):
         view.line(f"Warning: {warning}")
+    if commands := status.get("commands"):
+        view.line(f"Pods were refused earlier, and the next attempt can be up to {LONGEST_WAIT} away. To retry now:")
+        for command in commands:
+            view.styled(Text(f"  {command}"))  # A wrapped command couldn't be pasted.
     _print_tables(view, status)
 
 

@@ -71,6 +71,8 @@ class Need:
     doubts: list[Doubt] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    commands: list[str] = field(default_factory=list)
+    """The shell commands that make its controller retry the pods that were refused earlier."""
     charged: list[Object] = field(default_factory=list)
     """The charges that the meter reported. Each has a `kind`, a `count` of objects, and the `metrics` of one."""
 

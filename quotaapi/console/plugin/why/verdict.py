@@ -73,6 +73,7 @@ class Verdict:
     unchecked: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    commands: list[str] = field(default_factory=list)
     objects: list[Object] = field(default_factory=list)
     charged: list[Object] = field(default_factory=list)
     currency: str = ""
@@ -101,6 +102,7 @@ class Verdict:
 
     def _add(self, need: Need, restricted: set[str]) -> None:
         self.warnings += need.warnings
+        self.commands += need.commands
         self.unchecked += (f"{need.title}: {doubt.text}" for doubt in need.doubts if doubt.matters(restricted))
         if need.timing is Timing.MAYBE:
             texts = (*map(shortage_text, shortages_of(need.causes)), *objections_of(need.causes))

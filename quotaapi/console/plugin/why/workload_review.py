@@ -14,7 +14,9 @@ from apis.garden.v1beta1.metering.meter import PODS, count_metric
 from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
+from quotaapi.console.client.calls import if_readable
 from quotaapi.console.plugin.why import workloads
+from quotaapi.console.plugin.why.backoff import read_backoffs, wake_command
 from quotaapi.console.plugin.why.existing import ClaimKey, active_pods, claims_of, kept_pods
 from quotaapi.console.plugin.why.lookup import POD_TYPE, VOLUME_CLAIM_TYPE, Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import name_of, title_of
@@ -73,6 +75,8 @@ class WorkloadReview:
             if self._workload["kind"] in ("Deployment", "Rollout") and replicas > len(kept):
                 need.terminating.update(summed(old))
         self._describe(replicas, len(pods))
+        if price.admitted and len(kept) < replicas:
+            await self._add_wake_command()
         if autoscaler is None:
             return []
         most = number_at(autoscaler, "spec", "maxReplicas")
@@ -86,6 +90,15 @@ class WorkloadReview:
             self._need.final.update(times(price.usage, count))
             self._need.created.update(metric for metric, nanos in price.usage.items() if nanos)
             await self._pricing.add_findings(self._need, price, kind, count)
+
+    async def _add_wake_command(self) -> None:
+        # Applying a changed spec wakes the controller anyway.
+        if at(self._stored, "spec") != self._workload["spec"]:
+            return
+        need = self._need
+        backoffs = await if_readable(read_backoffs(self._lookup.session.client, need.namespace)) or ()
+        if own := [backoff for backoff in backoffs if need.title in (backoff.title, title_of(backoff.controller))]:
+            need.commands.append(wake_command(need.namespace, own))
 
     async def _add_claims(self, claims: dict[ClaimKey, Price], kept: Sequence[Object], replicas: int) -> None:
         """Adds the claims of the new pods, and those that existing pods are still waiting for."""

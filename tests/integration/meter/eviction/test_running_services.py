@@ -141,7 +141,7 @@ async def test_a_service_can_add_anything_but_a_type_of_device(shop, had) -> Non
     assert mentions(await shop.refusal(shop.pod_with(had, "example.com/fpga")), "requests.example.com/fpga")
 
 
-async def test_a_rollout_can_update_and_a_virtual_machine_can_migrate(shop) -> None:
+async def test_a_rollout_can_update_and_a_virtual_machine_can_migrate(shop: Shop) -> None:
     def of_rollout(name: str, revision: str) -> Object:
         pod = shop.pod(name, revision)
         pod["metadata"]["labels"] = {"rollouts-pod-template-hash": revision}
