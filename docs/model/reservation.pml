@@ -11,6 +11,8 @@
  * There is no clock. The promise assumes that a request is stored before its reservation expires, so a reservation can expire at any time after
  * its request has ended. LATE_WRITE drops that assumption.
  *
+ * The watch shows a finished pod as deleted. But the pod keeps its name, and a read still finds it.
+ *
  * A replica may learn at any later time that an object has ended, and act on it without a read. That stands for
  * a watch with any lag. A restore undoes ends, and the replica still believes in them until it lists again.
  * The promise is then suspended, until all replicas have listed and one has compared the claim with the object.
@@ -29,7 +31,7 @@
 #define CHECK 0   /* the number of the only property to check; 0 for all */
 #endif
 
-#define LIMIT 2   /* an object costs 1 or 2, and 1 when it has finished */
+#define LIMIT 2   /* an object costs 1 or 2, and nothing when it has finished */
 #define FINISHED 8 /* added to the version of a pod that finishes */
 
 #define BIT(n) (1 << (n))
@@ -57,8 +59,7 @@ byte ended;       /* the set of those that have been stored, or never will */
 /* the meter */
 Object cache;
 byte over;        /* the set of requests whose reservation has expired, or whose uid the watch has shown */
-byte deleted[NR]; /* the sets of uids that a replica's watch may show as deleted, */
-byte finished[NR]; /* and as finished */
+byte deleted[NR]; /* the set of uids that a replica's watch may show as deleted, which includes finished pods */
 
 /* a restore */
 bit restored;
@@ -221,7 +222,7 @@ inline name_uids() {
 #endif
 }
 
-#define IS_NAMED (!R.found.uid || uids & BIT(R.found.uid))
+#define IS_NAMED (!R.found.uid || !charged || uids & BIT(R.found.uid))
 #define IS_ONE_OF(set) (uids && !(uids & (uids - 1)) && uids & set)
 
 /* Ends an object without reading it. Because of the comparison, reading the claim and writing it are one step. */
@@ -229,9 +230,6 @@ inline end_unread() {
     name_uids();
     if
     :: IS_ONE_OF(deleted[me]) -> charged = 0; recorded = 0; recorded_uid = 0; claim_was_written()
-    :: IS_ONE_OF(finished[me]) ->
-        for (i : 1 .. NW) { recorded_uid = (uids & BIT(i) -> i : recorded_uid) }
-        charged = 1; recorded = 0; claim_was_written()
     :: else
     fi;
     uids = 0;
@@ -243,11 +241,11 @@ proctype Controller(byte me) {
     bit is_written;
 end:
     do
-    :: atomic { charged && (deleted[me] || finished[me]) -> end_unread() }
+    :: atomic { charged && deleted[me] -> end_unread() }
     :: d_step {
         unlisted & BIT(me) -> unlisted = unlisted & ~BIT(me);
 #ifndef ENDS_OUTLAST_A_LIST
-        deleted[me] = 0; finished[me] = 0
+        deleted[me] = 0
 #endif
     }
 #ifdef OBJECT_FIRST
@@ -264,7 +262,7 @@ end:
                 if
                 :: target == charged && IS_NAMED   /* ended writes may stay in the claim */
                 :: target != charged || kept != recorded || !IS_NAMED ->
-                    recorded_uid = R.found.uid;
+                    recorded_uid = (target -> R.found.uid : 0);   /* an empty claim is deleted */
                     charged = target;
                     recorded = kept;
                     is_written = 1
@@ -313,8 +311,8 @@ end:
     }
 #ifdef FINISH
     :: d_step {
-        object.cost == 2 -> object.cost = 1; object.version = object.version + FINISHED;
-        for (i : 0 .. NR - 1) { round[i].quiet = 0; finished[i] = finished[i] | BIT(object.uid) }
+        object.cost -> object.cost = 0; object.version = object.version + FINISHED;
+        for (i : 0 .. NR - 1) { round[i].quiet = 0; deleted[i] = deleted[i] | BIT(object.uid) }
         skip
     }
 #endif

@@ -5,7 +5,6 @@ from dataclasses import dataclass, replace
 from itertools import count
 from random import Random
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,7 +15,6 @@ from quotaapi.meter.claims.rule import NOTHING, AdmittedRequest, ClaimState, Res
 
 RESERVATION_SECONDS = 45.0
 DEADLINE = 34.0
-FINISHED = {"a": Nanos(1)}
 """The price of a pod that has finished. Every other price includes it."""
 
 amounts = st.dictionaries(st.sampled_from("ab"), st.integers(1, 4))
@@ -62,8 +60,8 @@ class World:
         self.past: list[tuple[Version, Usage]] = []
         self.flights: list[Flight] = []
         self.starts: list[tuple[str, Usage]] = []
-        self.ends: list[tuple[str, Usage]] = []
-        """What a watch may show at any later time, each with a uid and a price."""
+        self.ends: list[str] = []
+        """The uids of the objects that have ended. Like a start, a watch may show an end at any later time."""
         self.finished: set[Version] = set()
         self.claim = NOTHING
         self.claim_version = 0
@@ -114,24 +112,24 @@ class World:
     def finish(self) -> None:
         if self.version:
             self.version = Version(self.version.uid, next(self.numbers))
-            self.price = FINISHED
+            self.price = {}
             self.past.append((self.version, self.price))
             self.finished.add(self.version)
-            self.ends.append((self.version.uid, self.price))
+            self.ends.append(self.version.uid)
             self.run({})
 
     def delete(self) -> None:
         if self.version:
-            self.ends.append((self.version.uid, {}))
+            self.ends.append(self.version.uid)
         self.version = None
         self.price = {}
         self.run({})
 
     def late_end(self) -> None:
-        """A replica acts on an end without a read. It may fail after its first request, which writes the spec."""
-        if self.ends and (after := rule.end(self.claim, *self.random.choice(self.ends[-3:]))):
+        """A replica acts on an end without a read. It deletes the claim in one request."""
+        if self.ends and (after := rule.end(self.claim, self.random.choice(self.ends[-3:]))):
             self.has_run.append({})
-            self.store(self.random.choice([after, in_spec(after, self.claim)]))
+            self.store(after)
 
     def late_start(self) -> None:
         if self.starts:
@@ -255,15 +253,14 @@ def test_a_start_changes_only_the_status(price) -> None:
     assert after == replace(claim, running=price)
 
 
-@pytest.mark.parametrize("price", [FINISHED, {}])
-def test_an_end_needs_no_read_unless_the_name_was_used_again(price: Usage) -> None:
+def test_an_end_needs_no_read_unless_the_name_was_used_again() -> None:
     first = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), {"a": Nanos(2)}))
     both = rule.admit(first, AdmittedRequest("2", Version("v", ""), {"a": Nanos(1)}))
     second = rule.settle(both, Version("v", "9"), {"a": Nanos(1)}, {}, {"1"})
     stale_update = rule.admit(second, AdmittedRequest("3", Version("u", "7"), {"a": Nanos(3)}))
 
-    assert rule.end(first, "u", price) == ClaimState(price, {}, (), uid="u")
-    assert [rule.end(claim, "u", price) for claim in (both, second, stale_update)] == [None] * 3
+    assert rule.end(first, "u") == NOTHING
+    assert [rule.end(claim, "u") for claim in (both, second, stale_update)] == [None] * 3
 
 
 def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:

@@ -1,7 +1,7 @@
 """Limits the number of claims in a namespace.
 
 Every replica keeps all claims in memory, and a meter creates one for each object. Quota limits alone don't
-bound their number: a pod that is gated or has finished has a claim, but doesn't count against a limit on
+bound their number: a gated pod has a claim, but doesn't count against a limit on
 `pods` or on any resource.
 
 An administrator can override the maximum for some namespaces, by setting a limit on `quotaclaims` in a
@@ -35,6 +35,6 @@ def too_many_claims(added: Usage, own: Usage, accounts: Iterable[QuotaAccount], 
     if not any(limit.metric == CLAIM_COUNT for quota in top_level for limit in quota.limits):
         yield (
             f"{WORTH_A_RETRY} the namespace has {count} QuotaClaims, one for each metered object, and may have at most "
-            f"{max_claims}: delete objects such as finished or gated pods, or ask an administrator to set "
+            f"{max_claims}: delete objects such as gated pods, or ask an administrator to set "
             f"a higher limit for {CLAIM_COUNT} in a top-level quota"
         )

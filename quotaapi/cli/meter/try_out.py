@@ -56,7 +56,9 @@ def try_out(meter_file: Path, object_files: Sequence[Path], cluster: str = "") -
             print(f"  cannot be priced: {error}")
             code = 1
         else:
-            width = max(map(len, usage))
+            if not usage:
+                print("  has finished, so it is not counted")
+            width = max(map(len, usage), default=0)
             for metric, nanos in sorted(usage.items()):
                 unit = " an hour" if metric == COST else ""
                 print(f"  {metric:{width}}  {shown_amount(metric, nanos)}{unit}")

@@ -14,7 +14,7 @@ class UsageRow:
     """The current usage of one group, or the sum of `row_count` groups.
 
     * `quotas` (as `namespace/name`) and the billing `labels` are only set if the group is a namespace.
-    * The counts are only set for groups of objects. `count` also includes finished and gated pods.
+    * The counts are only set for groups of objects. `count` also includes gated pods.
     * `body` is the row as the API returned it, which may also have a `quota`, an `object` and so on.
     """
 

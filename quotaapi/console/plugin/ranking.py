@@ -183,7 +183,7 @@ def _amount_text(nanos: int, unit: PlainUnit) -> str:
 
 def pending_summary(ranking: Ranking) -> str:
     """Returns a sentence about the objects that are waiting to run, or an empty string if there are none."""
-    # Finished pods still count as objects, and a running pod may cost less than was reserved for it.
+    # Gated pods still count as objects, and a running pod may cost less than was reserved for it.
     waiting = [name for name in ranking.pending if name not in (COST, CLAIM_COUNT) and not name.startswith("count/")]
     if not (metrics := column_order(waiting)):
         return ""

@@ -266,16 +266,13 @@ def increases(before: ClaimState, after: ClaimState) -> ClaimState:
     return result
 
 
-def end(state: ClaimState, uid: str, price: Usage) -> ClaimState | None:
+def end(state: ClaimState, uid: str) -> ClaimState | None:
     """Returns a claim's new state after the object with this `uid` has finished or been deleted.
 
-    `price` is what the object still costs. That price can never rise again. It doesn't matter how long ago
-    the end was observed. Returns None if the claim may also cover another object of the same name. The caller
-    then has to read the object from the cluster.
+    It doesn't matter how long ago the end was observed. Returns None if the claim may also cover another object of
+    the same name. The caller then has to read the object from the cluster.
     """
-    if state.uids != {uid}:
-        return None
-    return settle(state, Version(uid, ""), price, {}, {request.id for request in state.requests})
+    return NOTHING if state.uids == {uid} else None
 
 
 def start(state: ClaimState, uid: str, price: Usage, running: Usage) -> ClaimState | None:

@@ -28,6 +28,11 @@ _LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
 A longer one overflows, and results in a deletionTimestamp that is centuries in the past.
 """
 
+_FINAL_PHASES: Final = ("Succeeded", "Failed")
+
+UNFINISHED_PODS: Final = ",".join(f"status.phase!={phase}" for phase in _FINAL_PHASES)
+"""The field selector for pods that haven't finished."""
+
 LARGE_POD_BYTES: Final = 128 * 1024
 """The pod size above which the meter doesn't rely on the pod's status, in bytes of JSON without
 managedFields.
@@ -70,7 +75,7 @@ def is_gated(pod: Object) -> bool:
 
 
 def has_finished(pod: Object) -> bool:
-    return (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed")
+    return (pod.get("status") or {}).get("phase") in _FINAL_PHASES
 
 
 def terminating_on(pod: Object) -> str:

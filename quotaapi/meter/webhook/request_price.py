@@ -46,7 +46,7 @@ async def price_request(
             return None
         raise refusals.forbidden(inventory, key_of(new), f"it cannot be priced: {amounts}")
     increase = set(rule.excess(amounts, before if isinstance(before, dict) else {}))
-    if isinstance(before, dict) and not increase:
+    if not increase:
         return None
     devices = inventory.pricer.device_types(priced.price)
     if PODS in increase:
@@ -60,7 +60,7 @@ async def price_request(
 async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
     """Returns the warnings that tell the client the object's charge, and whether the Meter only warns.
 
-    The list is empty if the object can't be priced.
+    The list is empty if the object can't be priced, or is a finished pod.
     """
     context = inventory.context
     claim = inventory.claims.values.get(key_of(obj))
@@ -69,7 +69,7 @@ async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
     except KubeError:
         return []
     amounts = inventory.node_prices.priced(found, claim).amounts(context.limited)
-    if isinstance(amounts, str):
+    if isinstance(amounts, str) or not amounts:
         return []
     return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
 

@@ -7,7 +7,7 @@ from itertools import count
 
 import pytest
 
-from apis.meta.types.quantity import nanos_of
+from apis.meta.types.quantity import NANOS, nanos_of
 from tests.helpers.clients.api import Api
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.metering import Metering
@@ -193,6 +193,9 @@ async def test_used_equals_that_of_a_resource_quota(
         status = cluster.get("resourcequota", "core", "-n", namespace)["status"]
         theirs.update(in_nanos(status.get("used", {})))
         ours.update(in_nanos(team.used()))
+        # Only a ResourceQuota counts finished pods.
+        phases = [pod["status"]["phase"] for pod in cluster.get("pods", "-n", namespace)["items"]]
+        ours["count/pods"] += (phases.count("Succeeded") + phases.count("Failed")) * NANOS
         return ours == theirs
 
     with suppress(TimeoutError):

@@ -25,14 +25,16 @@ from aiohttp import web
 
 from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.patch.patches import merge
-from apis.meta.types.selectors import LabelSelector
+from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from tests.helpers.network.pki import Authority
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.server.aggregated import kubeconfig
 
 WEBHOOKS = "validatingwebhookconfigurations"
+_SELECTABLE = ("metadata.name", "status.phase")
 
 
 class Served(NamedTuple):
@@ -80,8 +82,8 @@ class FakeKubeApiserver:
         self.url = f"https://127.0.0.1:{self._port}"
         self.kubeconfig = kubeconfig(directory, self, self._authority)
         self._objects: dict[Key, Object] = {}
-        self._events: list[tuple[Key, str, Object]] = []
-        """All watch events so far. The event at index n has resourceVersion n + 1."""
+        self._events: list[tuple[Key, str, Object, Object]] = []
+        """All watch events so far, with the old and the new object. The event at index n has resourceVersion n + 1."""
         self._changed = asyncio.Event()
         system = Key("namespaces", name="kube-system")
         self._store(system, "ADDED", _completed(system, {"metadata": {}}, None))
@@ -112,8 +114,8 @@ class FakeKubeApiserver:
                 return await self._write(request, key, subresource)
             if key.name:
                 return _json(self._get(key))
-            key = key._replace(name=request.query.get("fieldSelector", "").removeprefix("metadata.name="))
-            return await self._watch(request, key) if "watch" in request.query else self._list(key)
+            fields = FieldSelector.parse(request.query.get("fieldSelector", ""), _SELECTABLE)
+            return await self._watch(request, key, fields) if "watch" in request.query else self._list(key, fields)
         except Failure as failure:
             status = {"apiVersion": "v1", "kind": "Status", "status": "Failure", **vars(failure)}
             return _json(status, failure.code)
@@ -123,17 +125,17 @@ class FakeKubeApiserver:
             raise Failure(404, "NotFound", f'{key.plural} "{key.name}" not found')
         return self._objects[key]
 
-    def _list(self, selection: Key) -> web.Response:
+    def _list(self, selection: Key, fields: FieldSelector) -> web.Response:
         served = RESOURCES[selection.plural]
         items = [
             {field: value for field, value in obj.items() if field not in ("apiVersion", "kind")}
             for key, obj in self._objects.items()
-            if selection.covers(key)
+            if selection.covers(key) and _has_fields(obj, fields)
         ]
         head = {"apiVersion": served.api_version, "kind": f"{served.kind}List"}
         return _json(head | {"metadata": {"resourceVersion": str(len(self._events))}, "items": items})
 
-    async def _watch(self, request: web.BaseRequest, selection: Key) -> web.StreamResponse:
+    async def _watch(self, request: web.BaseRequest, selection: Key, fields: FieldSelector) -> web.StreamResponse:
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
         await response.prepare(request)
         position = int(request.query["resourceVersion"])
@@ -143,9 +145,10 @@ class FakeKubeApiserver:
                 async with asyncio.timeout_at(ends_at):
                     while position == len(self._events):
                         await self._changed.wait()
-                key, event, obj = self._events[position]
+                key, event, old, obj = self._events[position]
                 position += 1
-                if selection.covers(key):
+                if selection.covers(key) and _has_fields(old, fields):
+                    event = event if _has_fields(obj, fields) else "DELETED"
                     await response.write(encode({"type": event, "object": obj}) + b"\n")
         return response
 
@@ -175,10 +178,11 @@ class FakeKubeApiserver:
 
     def _store(self, key: Key, event: str, obj: Object) -> Object:
         obj = obj | {"metadata": obj["metadata"] | {"resourceVersion": str(len(self._events) + 1)}}
+        old = self._objects.get(key, obj)
         self._objects[key] = obj
         if event == "DELETED":
             del self._objects[key]
-        self._events.append((key, event, obj))
+        self._events.append((key, event, old, obj))
         changed = self._changed
         self._changed = asyncio.Event()
         changed.set()
@@ -276,6 +280,10 @@ def _completed(key: Key, new: Object, old: Object | None) -> Object:
         metadata["labels"] = {"kubernetes.io/metadata.name": key.name}
     own = {"apiVersion": served.api_version, "kind": served.kind, "metadata": metadata}
     return dict(merge(new, own))
+
+
+def _has_fields(obj: Object, fields: FieldSelector) -> bool:
+    return fields.matches({path: text_at(obj, *path.split(".")) for path in _SELECTABLE})
 
 
 def _version(obj: Object) -> object:

@@ -84,15 +84,16 @@ class TestBilling:
         assert await metered.used(team) == {"pods": "4"}
         assert await spent(metered, team) == {}
 
-        async def becomes(state: str, patch: Object) -> None:
+        async def becomes(state: Object, patch: Object) -> None:
             async def has_state() -> bool:
-                return await states(metered, team) == expected | {"unscheduled": state}
+                return await states(metered, team) == expected | state
 
             assert (await metered.patch_pod("unscheduled/status", team, patch)).status == 200
             await until(has_state)
 
-        await becomes("Running", STARTED)
-        await becomes("Inactive", {"status": {"phase": "Succeeded"}})
+        del expected["unscheduled"]
+        await becomes({"unscheduled": "Running"}, STARTED)
+        await becomes({}, {"status": {"phase": "Succeeded"}})
         bill = await spent(metered, team)
         assert bill["requests.cpu"] == bill["pods"] == bill["count/pods"] != "0"
         assert "requests.storage" not in bill

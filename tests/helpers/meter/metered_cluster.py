@@ -138,6 +138,10 @@ class MeteredCluster:
         where = f"/api/v1/namespaces/{namespace}/pods/{path}"
         return await self.kube.request("PATCH", where, patch, headers=headers)
 
+    async def finish_pod(self, name: str, namespace: str, phase: str = "Succeeded") -> None:
+        answer = await self.patch_pod(f"{name}/status", namespace, {"status": {"phase": phase}})
+        assert answer.status == 200, answer
+
     async def delete_pod(self, name: str, namespace: str) -> None:
         answer = await self.kube.request("DELETE", f"/api/v1/namespaces/{namespace}/pods/{name}")
         assert answer.status == 200, answer

@@ -9,6 +9,7 @@ from collections import Counter
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, NAME
 from tests.helpers.facts import mentions
 from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.meter.pods import STARTED, states
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.waiting import until
 
@@ -67,6 +68,35 @@ class TestMetering:
         for name in ("done", "missed"):
             await metered.delete_pod(name, team)
         assert "failed calling webhook" in (await metered.create_pod("unchecked", team)).message
+        await asyncio.to_thread(meter.start)
+        await metered.until_no_claims(team)
+
+    async def test_finished_pods_have_no_claims_whenever_they_finished(self, metered: MeteredCluster) -> None:
+        team = await metered.namespace({"count/pods": "9"})
+        assert (await metered.create_pod("early", team)).status == 201
+        await metered.finish_pod("early", team)
+        meter = await metered.start_meter("--reservation-timeout=1h")
+        await metered.enforce()
+        for name in ("watched", "missed", "counted"):
+            assert (await metered.create_pod(name, team)).status == 201
+            await metered.patch_pod(f"{name}/status", team, STARTED)
+
+        async def has_released_watched() -> bool:
+            return await states(metered, team) == {"missed": "Running", "counted": "Running"}
+
+        await metered.finish_pod("watched", team, "Failed")
+        await until(has_released_watched)
+
+        meter.kill9()
+        await metered.finish_pod("missed", team)
+        await metered.finish_pod("counted", team)
+        # An older meter kept a claim for a finished pod's `count/pods`.
+        claims = await metered.api.items("QuotaClaim", team)
+        (name,) = (claim["metadata"]["name"] for claim in claims if claim["spec"]["objectRef"]["name"] == "counted")
+        patch = {"metadata": {"annotations": None}, "spec": {"metrics": {"pods": None, "requests.cpu": None}}}
+        assert (await metered.api.patch("QuotaClaim", team, name, patch)).status == 200
+        assert (await states(metered, team))["counted"] == "Inactive"
+
         await asyncio.to_thread(meter.start)
         await metered.until_no_claims(team)
 

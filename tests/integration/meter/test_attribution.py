@@ -126,3 +126,7 @@ async def test_objects_follow_the_pod_that_owns_them_and_keep_its_name_afterward
     assert await create(metered, a_pod("helper", team), "Pod/executor") == 201
     await until_counted("workload", "Job/etl", 3)
     await until_counted("workload", "Pod/cycle", 1)
+
+    await metered.finish_pod("executor", team)
+    await until_counted("workload", "Job/etl", 2)
+    await until_counted("object-label:owner", "bob", 2)

@@ -26,7 +26,7 @@ class RacedCluster(FakeKubeApiserver):
     before_read: Callable[[], Awaitable[None]] | None = None
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        if self.before_read and request.path.endswith("/pods") and "fieldSelector" in request.query:
+        if self.before_read and request.path.endswith("/pods") and "metadata.name" in request.query_string:
             await self.before_read()
         return await super()._handle(request)
 

@@ -25,7 +25,7 @@ class CountingCluster(FakeKubeApiserver):
     reads = 0
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
-        self.reads += request.path.endswith("/pods") and "fieldSelector" in request.query
+        self.reads += request.path.endswith("/pods") and "metadata.name" in request.query_string
         return await super()._handle(request)
 
 
@@ -62,20 +62,19 @@ async def live(metered: MeteredCluster, team: str) -> None:
     await metered.patch_pod(f"{name}/status", team, STARTED)
     await until_state("Running")
     await metered.patch_pod(f"{name}/status", team, {"status": {"phase": "Succeeded"}})
-    await until_state("Inactive")
-    assert await metered.used(team) == {"pods": "0", "count/pods": "1"}
-    await metered.delete_pod(name, team)
     await metered.until_no_claims(team)
+    assert await metered.used(team) == {"pods": "0", "count/pods": "0"}
+    await metered.delete_pod(name, team)
 
 
 @pytest.mark.slow
-async def test_a_life_costs_four_writes_and_no_read(
+async def test_a_life_costs_three_writes_and_no_read(
     metered: MeteredCluster, server: ServerProcess, fake: CountingCluster
 ) -> None:
     team = await metered.namespace({"pods": "1", "count/pods": "1"})
     await metered.start_meter()
     await metered.enforce(prices=[{"metric": "pods", "perHour": "1"}])
-    expected = Counter(["POST quotaclaims", "PATCH quotaclaims/status", "PATCH quotaclaims", "DELETE quotaclaims"])
+    expected = Counter(["POST quotaclaims", "PATCH quotaclaims/status", "DELETE quotaclaims"])
 
     costs: list[Counter[str]] = []
     while expected not in costs and len(costs) < LIVES:

@@ -57,7 +57,7 @@ INACTIVE: Final = "Inactive"
 STATE_DOC: Final = (
     f"The state of a metered object. `{RUNNING}` means that it is spending. `{PENDING}` means "
     "that it has reserved quota but is not spending, because it has not been stored or has not "
-    f"started yet. `{INACTIVE}` means that the pod has a scheduling gate or has finished."
+    f"started yet. `{INACTIVE}` means that the pod has a scheduling gate, or was deleted on a lost node."
 )
 
 
@@ -135,8 +135,8 @@ def binding_of(claim: Object) -> tuple[str, str] | None:
 def _complete_status(claim: Object) -> None:
     """Fills in a claim's `status.charged`, and removes status fields that no longer apply.
 
-    `status.charged` contains the amounts that count against quotas. When these amounts show that a pod has
-    finished, `status.running` is removed. So the update that frees the pod's quota also stops its spending.
+    `status.charged` contains the amounts that count against quotas. When these amounts show that a pod is
+    inactive, `status.running` is removed. So the update that frees the pod's quota also stops its spending.
     """
     # Validation refuses larger maps, and its error message should not point at `charged`.
     if all(len(dict_at(claim, *path)) <= MAX_CLAIMED_METRICS for path in (_ASKED, _OBSERVED)):

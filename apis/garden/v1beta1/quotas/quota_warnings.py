@@ -21,17 +21,29 @@ _METRICS = "spec.metrics"
 
 _BUDGET = "spec.budget.metrics"
 
+_POD_COUNT = "count/pods"
+
 
 def quota_warnings(new: Object, old: Object | None) -> list[str]:
     """Returns the warnings for a valid Quota. `old` is None for a create."""
     budgets = (budget_metrics(quota, "spec") for quota in (new, old))
     found = chain(
         _limit_warnings(new, old),
+        _new_pod_count(new, old),
         _changed_amounts(_BUDGET, *budgets),
         _unlimited_budgets(new, old),
         _changed_period(new, old),
     )
     return list(islice(found, MAX_ERRORS))
+
+
+def _new_pod_count(new: Object, old: Object | None) -> Iterator[str]:
+    """Yields a warning if the quota gets a limit on `count/pods`."""
+    if _POD_COUNT in new["spec"]["metrics"] and _POD_COUNT not in dict_at(old, "spec", "metrics"):
+        yield (
+            f"{_METRICS}[{_POD_COUNT}]: does not count finished pods, although a ResourceQuota does; "
+            "to limit those too, use a ResourceQuota"
+        )
 
 
 def _changed_period(new: Object, old: Object | None) -> Iterator[str]:

@@ -176,7 +176,7 @@ _AMOUNTS = {
     "used": decimal_amounts("The amounts that are in use, whether running or pending."),
     "running": decimal_amounts("The amounts that are running. These are being billed."),
     "pending": decimal_amounts("The part of `used` that is waiting to run. It is not billed yet."),
-    "count": Integer(doc="If objects are grouped: their number, including finished and gated pods.", minimum=0),
+    "count": Integer(doc="If objects are grouped: their number, including gated pods.", minimum=0),
     "runningCount": Integer(doc="The number of those objects that are running.", minimum=0),
     "pendingCount": Integer(doc="The number of those objects that are waiting to run.", minimum=0),
 }

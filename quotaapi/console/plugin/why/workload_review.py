@@ -10,8 +10,6 @@ from contextlib import suppress
 from typing import Final
 
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metering.meter import PODS, count_metric
-from apis.meta.types.quantity import NANOS
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_readable
@@ -103,9 +101,8 @@ class WorkloadReview:
     async def _add_claims(self, claims: dict[ClaimKey, Price], kept: Sequence[Object], replicas: int) -> None:
         """Adds the claims of the new pods, and those that existing pods are still waiting for."""
         existing = [await claims_of(self._lookup, pod) for pod in kept]
-        # A Job's finished pods are kept, and so are their ephemeral volumes.
+        # A Job's finished pods no longer count, but they keep their ephemeral volumes.
         finished = max(0, workloads.remaining_completions(self._workload) - replicas)
-        self._need.final.update({count_metric(PODS): finished * NANOS})
         for (kind, name), price in claims.items():
             missing = replicas - sum((kind, name) in found for found in existing)
             await self._add(price, kind, missing + finished if kind == _VOLUME_CLAIM else missing)

@@ -54,6 +54,14 @@ def test_a_running_pod_has_the_price_of_its_node(try_out: Try) -> None:
     assert [line.split()[1] for line in text.splitlines() if "cost" in line] == ["5.00", "0.70"]
 
 
+def test_a_finished_pod_has_no_price(try_out: Try) -> None:
+    code, text = try_out(a_meter(), a_core("Pod", "a", spec=GPU, status={"phase": "Succeeded"}))
+
+    assert code == 0
+    assert mentions(text, "finished")
+    assert "gpu" not in text
+
+
 def test_a_price_may_be_written_without_quotes(try_out: Try) -> None:
     price = {"metric": "requests.nvidia.com/gpu", "perHour": 2.5, "per": 4}
 

@@ -31,4 +31,4 @@ def test_a_merge_loses_no_charge_reservation_or_object_and_asks_for_nothing(new,
     reserved = rule.settle(state, None, {}, {}, ()).charged
     assert not any(rule.excess(request.amounts, reserved) for request in (*new.requests, *old.requests))
     if len(new.uids | old.uids) > 1:
-        assert all(rule.end(state, uid, {}) is None for uid in "abc")
+        assert all(rule.end(state, uid) is None for uid in "abc")

@@ -141,8 +141,11 @@ def test_the_status_of_a_plain_init_container_does_not_count() -> None:
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])
-def test_a_finished_pod_is_only_counted(phase) -> None:
-    assert pod_cost(pod(container(cpu=1, dongle=3), status={"phase": phase})) == {}
+def test_a_finished_pod_counts_for_nothing_even_with_charges(phase) -> None:
+    pricer = Pricer(a_meter("pods", charges=[{"metrics": "{'example.com/seats': 1}"}]))
+    finished = pod(container(cpu=1, dongle=3), status={"phase": phase})
+
+    assert pricer.price(finished, 0, lambda _key: None).usage == {}
 
 
 def test_a_deleted_pod_is_charged_after_its_grace_period_while_its_node_is_alive() -> None:

@@ -113,9 +113,8 @@ def by_recipe(name: str, obj: Object) -> dict[str, Nanos]:
         ("gpu-memory", {"containers": [SHARED_CARDS, {}]}, {"gpu.example.com/memory": "6000Mi"}),
     ],
 )
-def test_the_recipes_charge_only_unfinished_pods_with_gpus(name, spec, amounts) -> None:
+def test_the_recipes_charge_only_pods_with_gpus(name, spec, amounts) -> None:
     assert by_recipe(name, {"spec": spec}) == nanos(amounts)
-    assert by_recipe(name, {"spec": spec, "status": {"phase": "Failed"}}) == {}
     assert by_recipe(name, {"spec": {"containers": [{}]}}) == {}
 
 
@@ -164,11 +163,10 @@ def test_the_expressions_in_the_tables_can_be_evaluated() -> None:
         ({"gpu-fraction": "0.01", "gpu-memory": "70000"}, 1),
     ],
 )
-def test_the_recipe_for_kai_counts_the_fractions_of_unfinished_pods(annotations: Object, gpus: float) -> None:
+def test_the_recipe_for_kai_counts_the_fractions_of_pods(annotations: Object, gpus: float) -> None:
     pod = {"metadata": {"annotations": annotations}, "spec": {}}
 
     assert by_recipe("kai", pod) == nanos({"requests.nvidia.com/gpu": gpus})
-    assert by_recipe("kai", pod | {"status": {"phase": "Failed"}}) == {}
     assert by_recipe("kai", pod | {"metadata": {}}) == {}
 
 

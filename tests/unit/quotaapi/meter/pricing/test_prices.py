@@ -46,7 +46,7 @@ def test_a_pod_that_waits_spends_nothing_and_a_finished_one_is_free() -> None:
     finished = pod_price({"cpu": "1"}, STARTED | {"phase": "Failed"}, prices=prices)
 
     assert (waiting.usage["cost"], waiting.running) == (3 * 10**9, {})
-    assert finished.usage == nanos({"count/pods": 1})
+    assert finished.usage == {}
 
 
 @pytest.mark.parametrize("cpu", ["1e999", "8e18"])
