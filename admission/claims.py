@@ -56,7 +56,7 @@ from admission.quota.model.usage import Usage, adjustments, decode, encode
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.metering.claim_increase import increased_metrics, is_for_service
+from apis.garden.v1beta1.metering.claim_increase import increased_metrics, is_for_service, is_provisional
 from apis.garden.v1beta1.metering.quotaclaim import (
     QUOTA_CLAIM,
     billed_cluster,
@@ -127,6 +127,9 @@ class ClaimKind:
         increased = increased_metrics(claim, attributes.old)
         # A metric can be charged to another claim. Any amount will do for it, because a spent budget refuses all.
         return {metric: charge.get(metric, NANOS) for metric in increased}
+
+    def is_provisional(self, attributes: Attributes, claim: Object) -> bool:
+        return is_provisional(claim, attributes.old)
 
     def objections(
         self,

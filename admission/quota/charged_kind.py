@@ -101,6 +101,9 @@ class ChargedKind(Protocol):
         even though the charge doesn't increase. So the update is refused if a budget is spent.
         """
 
+    def is_provisional(self, attributes: Attributes, obj: Object, /) -> bool:
+        """Returns whether the client will repeat this request if it is refused. Such a refusal isn't recorded."""
+
     def objections(
         self, attributes: Attributes, obj: Object, cost: Cost, accounts: Sequence[QuotaAccount], /
     ) -> Sequence[str]:

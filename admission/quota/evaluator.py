@@ -166,12 +166,14 @@ class QuotaEvaluator:
         check_size(write, change.size_bytes, self._max_object_bytes)
         waiter = self._waiter(change, seen=seen, fencing_token=write.fencing_token)
         waiter.dry_run = attributes.dry_run
+        waiter.is_provisional = charged is not None and charged.is_provisional
         waiter.trace = trace.current()
         try:
             committed = await self._resolved(waiter, path or move)
         except errors.StatusError as refusal:
-            note_refusal(refusal)
-            self._record_refusal(write, charged, refusal)
+            if not waiter.is_provisional:
+                note_refusal(refusal)
+                self._record_refusal(write, charged, refusal)
             raise
         finally:
             trace.step("transaction")

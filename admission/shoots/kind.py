@@ -119,6 +119,9 @@ class ShootKind:
         after = regular_expiration_of(shoot)
         return charge if before is not None and after is not None and after > before else {}
 
+    def is_provisional(self, _attributes: Attributes, _shoot: Object) -> bool:
+        return False
+
     def objections(
         self, attributes: Attributes, shoot: Object, cost: Cost, accounts: Sequence[QuotaAccount]
     ) -> list[str]:

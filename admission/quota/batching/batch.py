@@ -241,7 +241,8 @@ class BatchProcessor:
             batch.ledger_revisions = dict.fromkeys(ledgers & committed.records.keys(), committed.revision)
         for waiter in batch.waiters:
             if waiter.refusal is not None:
-                _REFUSED.inc(not isinstance(waiter.refusal, UnresolvedError))
+                is_repeated = waiter.is_provisional or isinstance(waiter.refusal, UnresolvedError)
+                _REFUSED.inc(not is_repeated)
                 waiter.fail(waiter.refusal)
             else:
                 _ADMITTED.inc(0 if waiter.dry_run else 1)

@@ -37,7 +37,7 @@ class Waiter:
 
     `seen` is the stored state of the object. The caller has read and locked that object. `seen` is None if
     the change only writes ledgers. `needs_own_batch` is set if the waiter was in a batch that the store
-    refused as too large.
+    refused as too large. `is_provisional` is set if the client will try again, so that a refusal doesn't count.
     """
 
     change: Change
@@ -52,6 +52,7 @@ class Waiter:
     is_overdue: bool = False
     refusal: Exception | None = None
     needs_own_batch: bool = False
+    is_provisional: bool = False
     trace: Trace | None = None
 
     def settle(self, result: Committed | None) -> None:

@@ -85,6 +85,7 @@ class ChargedChange(ObjectChange):
         creates = self._old is None
         self.path = ChargePath(attributes.namespace, self._bindings, reads, views, creates=creates)
         self.uses_ledgers = obj is None or self._needs_check(obj)
+        self.is_provisional = obj is not None and kind.is_provisional(attributes, obj)
         self._excess: Excess | None = None
         self._refusal: StatusError | None = None
 

@@ -12,7 +12,7 @@ from typing import Any, NoReturn, cast
 from admission.meter_pricing.claim_items import line_items_status
 from admission.quota.model.usage import Usage, encode
 from apis.garden.v1beta1.gardener.shoot import binding_of
-from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE, INCREASE, increase_annotation
+from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE, INCREASE, PROVISIONAL, increase_annotation
 from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
@@ -229,7 +229,7 @@ class ClaimStore:
         if claim is not None:
             metadata: Object = {
                 "resourceVersion": claim.resource_version,
-                "annotations": {RESERVATIONS: annotation, **_service_mark(state)},
+                "annotations": {RESERVATIONS: annotation, **_marks(state)},
             }
             if state.requests and (newest := state.requests[-1]).increased:
                 metadata["annotations"][INCREASE] = increase_annotation(newest.id, newest.increased)
@@ -239,7 +239,7 @@ class ClaimStore:
             return {"metadata": metadata, "spec": spec}
         metadata = {"name": self._name(key), "labels": LABELS, "finalizers": [METER_FINALIZER]}
         if annotation:
-            metadata["annotations"] = {RESERVATIONS: annotation, **_service_mark(state)}
+            metadata["annotations"] = {RESERVATIONS: annotation, **_marks(state)}
             newest = state.requests[-1]
             if charged_elsewhere := newest.increased.difference(state.asked):
                 metadata["annotations"][INCREASE] = increase_annotation(newest.id, charged_elsewhere)
@@ -318,11 +318,13 @@ def _meaning(error: Refused) -> Outdated | ClaimRefused:
     return ClaimRefused(why, error.causes if isinstance(error, Forbidden) else ())
 
 
-def _service_mark(state: ClaimState) -> dict[str, str]:
-    """Returns the annotation `FOR_SERVICE` if the request that is being admitted keeps a service running."""
-    if state.requests and (newest := state.requests[-1]).for_service:
-        return {FOR_SERVICE: newest.id}
-    return {}
+def _marks(state: ClaimState) -> dict[str, str]:
+    """Returns the annotations that tell the server how to treat the request that is being admitted."""
+    if not state.requests:
+        return {}
+    newest = state.requests[-1]
+    marks = {FOR_SERVICE: newest.for_service, PROVISIONAL: newest.is_provisional}
+    return {annotation: newest.id for annotation, applies in marks.items() if applies}
 
 
 def _in_spec(state: ClaimState) -> object:

@@ -104,7 +104,8 @@ class AdmittedRequest:
 
     `for_service` says whether the request keeps a service running, which depends on the types of `devices` that it asks
     for (see `running_services`). If a spent budget refuses a service's request, `budget_note` tells its author why.
-    None of the three is read back from a claim.
+    `is_provisional` says that the webhook will try again if the server refuses this attempt (see `release_wait`).
+    None of the four is read back from a claim.
     """
 
     id: str
@@ -115,6 +116,7 @@ class AdmittedRequest:
     for_service: bool = field(default=False, compare=False)
     budget_note: str = field(default="", compare=False)
     devices: frozenset[str] = field(default=frozenset(), compare=False)
+    is_provisional: bool = field(default=False, compare=False)
 
     def created(self, uids: Container[str]) -> bool:
         """Reports whether this request creates an object with one of the `uids`."""

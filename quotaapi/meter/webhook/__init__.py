@@ -2,6 +2,6 @@
 
 which requests arrive   update_conditions, scale
 what is admitted        new_work, failure_policy
-what is reserved        request_price, reservation
+what is reserved        request_price, reservation, release_wait
 what users are told     refusals
 """

@@ -3,13 +3,15 @@ if that succeeds.
 
 The webhook sometimes has to wait before it can reserve quota. If existing objects have no claims yet, it
 waits for those claims (see `backlog`). If the workload has too many unfinished create requests, it waits for
-those requests (see `slow_start`).
+those requests (see `slow_start`). If objects that have just ended still hold the quota, it waits for their
+release (see `release_wait`).
 """
 
 import asyncio
 import contextlib
 import time
 from collections.abc import AsyncIterator, Mapping, Sequence
+from functools import partial
 from typing import Final
 from weakref import WeakValueDictionary
 
@@ -33,6 +35,7 @@ from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.webhook import refusals
 from quotaapi.meter.webhook.failure_policy import OutageDetector, open_namespaces
 from quotaapi.meter.webhook.new_work import with_service
+from quotaapi.meter.webhook.release_wait import ReleaseWaiter
 from quotaapi.meter.webhook.request_price import price_request, quote_warnings
 from quotaapi.meter.webhook.reservation import record_request
 from quotaapi.meter.webhook.scale import replicas_of, scaled
@@ -72,6 +75,7 @@ class Webhook:
         self._context = context
         self._inventories = inventories
         self._locks: WeakValueDictionary[tuple[str, Key | tuple[Workload, Shape]], asyncio.Lock] = WeakValueDictionary()
+        self._release_waiter = ReleaseWaiter(context, inventories)
         self.detector = OutageDetector(lambda: context.read_meter(PODS))
 
     async def respond(self, request: Object) -> Object:
@@ -147,6 +151,7 @@ class Webhook:
         It doesn't check the Meter's selector. kube-apiserver has already checked it, and has more recent
         labels than the meter.
         """
+        began = time.monotonic()
         new = request.get("object")
         old = request.get("oldObject")
         settings = self._context.settings
@@ -175,9 +180,9 @@ class Webhook:
             raise refusals.too_many_pending(inventory, key)
         dry_run = bool(request.get("dryRun"))
         if old or dry_run or not (workload := workload_of(new)):
-            return await self._reserve(inventory, key, admitted, new, dry_run=dry_run)
+            return await self._reserve(inventory, key, admitted, new, began, dry_run=dry_run)
         async with self._slow_start(inventory, key, workload, shape_of(new, admitted.amounts)):
-            return await self._reserve(inventory, key, admitted, new, dry_run=False)
+            return await self._reserve(inventory, key, admitted, new, began, dry_run=False)
 
     async def _apply_failure_policy(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
         """Waits for backlogs if a request fails closed. If it fails open, raises StatusError during an outage."""
@@ -258,21 +263,25 @@ class Webhook:
         key: Key,
         admitted: rule.AdmittedRequest,
         new: Object,
+        began: float,
         *,
         dry_run: bool,
     ) -> Sequence[str]:
         own = attribution_of(new, inventory.labels)
         attribution = inventory.attribution(own, owning_pod_key(new), inventory.claims.values.get(key))
+        attempt = partial(record_request, inventory, key, attribution=attribution, dry_run=dry_run)
         # Without the lock, n concurrent requests for the same object would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:
-                return await record_request(inventory, key, admitted, attribution, dry_run=dry_run)
+                if dry_run or inventory.action == WARN:
+                    return await attempt(admitted)
+                return await self._release_waiter.reserve(inventory.name, key, admitted, attempt, began)
             except ClaimRefused as error:
                 refusal = refusals.explained(inventory, new, admitted, error, self._inventories.values())
             if inventory.action == WARN and not dry_run:
                 # If this is refused as well, the controller tries again and reports it.
                 with contextlib.suppress(ClaimRefused):
-                    await record_request(inventory, key, admitted, attribution, within_limits=False)
+                    await attempt(admitted, within_limits=False)
             raise refusal
 
 

@@ -1,4 +1,4 @@
-"""Annotations that tell the server that a claim has new usage, and whether that usage keeps a service running.
+"""Annotations that tell the server that a claim has new usage, and how to treat it.
 
 A claim is named after its object. When a StatefulSet replaces the pod `web-0`, the new pod can therefore find
 the previous pod's claim still in place, with the same amounts. That is correct for limits, because the two
@@ -20,6 +20,11 @@ If the new usage keeps a service running, the meter also sets a second annotatio
 
 Budgets with `whenSpent: Deny` then only warn. This too applies only to the request that sets or changes the annotation,
 because the next pod that uses the claim may have nothing to do with that service.
+
+A third annotation works in the same way. It says that the meter will try again if this request is refused, so the
+server doesn't record the refusal:
+
+    quota.garden.sapcloud.io/provisional: 5f0c9a41d2e7
 """
 
 from collections.abc import Iterable
@@ -31,6 +36,7 @@ from apis.meta.values import Object
 
 INCREASE: Final = f"quota.{GROUP}/increase"
 FOR_SERVICE: Final = f"quota.{GROUP}/for-service"
+PROVISIONAL: Final = f"quota.{GROUP}/provisional"
 
 
 def increase_annotation(write_id: str, metrics: Iterable[str]) -> str:
@@ -47,11 +53,18 @@ def increased_metrics(claim: Object, old: Object | None) -> set[str]:
 
 
 def is_for_service(claim: Object, old: Object | None) -> bool:
-    """Reports whether a meter has declared that this write to a claim keeps a service running.
+    """Reports whether a meter has declared that this write to a claim keeps a service running."""
+    return _is_marked(FOR_SERVICE, claim, old)
 
-    The annotation is ignored on a claim without a cluster, because it takes no meter to write such a claim.
-    """
-    return bool(_new_value(FOR_SERVICE, claim, old) and text_at(claim, "spec", "objectRef", "cluster"))
+
+def is_provisional(claim: Object, old: Object | None) -> bool:
+    """Reports whether a meter has declared that it will repeat this write to a claim if it is refused."""
+    return _is_marked(PROVISIONAL, claim, old)
+
+
+def _is_marked(annotation: str, claim: Object, old: Object | None) -> bool:
+    # The annotation is ignored on a claim without a cluster, because it takes no meter to write such a claim.
+    return bool(_new_value(annotation, claim, old) and text_at(claim, "spec", "objectRef", "cluster"))
 
 
 def _new_value(annotation: str, claim: Object, old: Object | None) -> str:

@@ -41,6 +41,9 @@ class TrialKind:
     def prolonged(self, *_: object) -> dict[str, Nanos]:
         return {}
 
+    def is_provisional(self, *_: object) -> bool:
+        return False
+
     def objections(self, *_: object) -> list[str]:
         return []
 
