@@ -92,7 +92,7 @@ class RefusalRecorder:
         """Counts a request that quota admission has refused, or admitted with a warning. This never blocks."""
         is_admitted = not excess.refused or self._meter_only_warns(attributes)
         subject = excess.subject(_workload(attributes), is_admitted=is_admitted)
-        quotas = {cause.lineage[-1].name for cause in subject.causes}
+        quotas = {cause.lineage[-1].name for cause in subject.causes if cause.lineage}
         self._by_quota.update((quota, subject.action) for quota in quotas)
         now = self._clock().astimezone(UTC)
         refusals = DayRefusals()

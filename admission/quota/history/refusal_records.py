@@ -72,7 +72,8 @@ class QuotaIdentity(NamedTuple):
 class RecordedCause:
     """A limit or budget that a request exceeded.
 
-    `lineage` is the path from the top-level quota down to the quota that sets the limit or budget.
+    `lineage` is the path from the top-level quota down to the quota that sets the limit or budget. It is empty
+    for the maximum number of a namespace's claims, which no quota sets.
     """
 
     lineage: tuple[QuotaIdentity, ...]
@@ -98,7 +99,7 @@ class Subject:
 
         The copy is used once all rows for individual workloads are taken.
         """
-        lineages = sorted({cause.lineage for cause in self.causes})
+        lineages = sorted({cause.lineage for cause in self.causes if cause.lineage})
         return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
 
     def quotas(self) -> set[str]:
@@ -231,10 +232,10 @@ class Excess:
 
     def tally(self, subject: Subject, now: datetime) -> Tally:
         """Returns the tally for just this request, with the amounts of the metrics that `subject` names."""
-        named = {(cause.lineage[-1].name, cause.metric) for cause in subject.causes}
+        named = {(cause.lineage, cause.metric) for cause in subject.causes}
         amounts: dict[str, Nanos] = {}
         for shortage in (*self.refused, *self.tolerated):
-            is_named = ("/".join(shortage.quota), shortage.name) in named
+            is_named = (self._lineage(shortage), shortage.name) in named
             if is_named and not isinstance(shortage, ExhaustedBudget):
                 amounts[shortage.name] = max(shortage.requested, amounts.get(shortage.name, ZERO))
         return Tally(1, now, amounts)
@@ -247,7 +248,7 @@ class Excess:
         """
         by_quota: dict[tuple[QuotaIdentity, ...], list[RecordedCause]] = {}
         for shortage in shortages:
-            lineage = tuple(reversed(list(self._upwards(shortage.quota))))
+            lineage = self._lineage(shortage)
             cause = RecordedCause(lineage, shortage.name, shortage.reason)
             by_quota.setdefault(lineage, []).append(cause)
         ranked = {
@@ -256,6 +257,9 @@ class Excess:
             for rank, cause in enumerate(causes)
         }
         return tuple(ranked[order] for order in sorted(ranked)[:MAX_CAUSES])
+
+    def _lineage(self, shortage: Shortage) -> tuple[QuotaIdentity, ...]:
+        return tuple(reversed(list(self._upwards(shortage.quota))))
 
     def _upwards(self, name: tuple[str, str] | None) -> Iterator[QuotaIdentity]:
         quotas = {(quota.namespace, quota.name): quota for quota in self.quotas}

@@ -6,6 +6,7 @@ from admission.attributes import Attributes
 from admission.quota.model.spending import SECOND, Spending, moment_of
 from admission.quota.model.usage import QuotaLimit, Usage
 from admission.quota.model.views import QuotaBudget
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.quotas.refusal_causes import (
     NO_NEXT_STEPS,
     OBJECTION,
@@ -75,14 +76,17 @@ def too_fast(quota: tuple[str, str], budget: QuotaBudget, asked: Usage, currency
 
 
 def refusal(
-    attributes: Attributes, shortages: Sequence[Shortage], objections: Sequence[str] = ()
+    attributes: Attributes, shortages: Sequence[Shortage], objections: Sequence[str] = (), claim_bound: str = ""
 ) -> errors.StatusError:
     """Builds the 403 error for a refused request.
 
     The error has one cause for each exceeded limit or budget in `shortages`, and one for each message in
-    `objections`.
+    `objections`. `claim_bound` is a further objection, if the namespace has too many claims.
     """
     causes = [shortage.cause() for shortage in sorted(shortages, key=lambda found: found.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
+    if claim_bound:
+        causes.append(errors.Cause(OBJECTION, CLAIM_COUNT, claim_bound))
+        objections = [*objections, claim_bound]
     why = refusal_message(shortages, objections, with_advice=True)
     return errors.forbidden(attributes.resource, attributes.name, why, causes=causes)

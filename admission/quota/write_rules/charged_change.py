@@ -21,7 +21,7 @@ from admission.quota.model.usage import Usage, decode, difference, without_adjus
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.charge_path import ChargePath
-from admission.quota.write_rules.claim_bound import too_many_claims
+from admission.quota.write_rules.claim_bound import ClaimCount, near_claim_bound
 from admission.quota.write_rules.metric_bounds import REPORTED_BY_TENANT, too_many_metrics
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
@@ -48,7 +48,8 @@ class Judgement:
 
     `refusal` is a function that builds the error, or None if the request is allowed. The exceeded limits and
     budgets are listed in `refused` if their quota denies requests, and in `tolerated` if it only warns.
-    `prolonged` is the usage that is only checked against budgets.
+    `prolonged` is the usage that is only checked against budgets. `claims` is only set if the number of the
+    namespace's claims is near or above its maximum.
     """
 
     cost: Cost | None
@@ -59,10 +60,13 @@ class Judgement:
     tolerated: Sequence[Shortage] = ()
     refused: Sequence[Shortage] = ()
     prolonged: Usage = field(default_factory=dict)
+    claims: ClaimCount | None = None
 
     def warnings(self) -> list[str]:
         texts = [account.service_warning(self.asked, self.prolonged) for account in self.accounts]
         texts += (account.warn(self.asked, self.tolerated) for account in self.accounts)
+        if self.claims:
+            texts.append(self.claims.warning())
         return [text for text in texts if text]
 
 
@@ -124,12 +128,15 @@ class ChargedChange(ObjectChange):
         return self._excess if outcome is self._refusal else None
 
     def _excess_of(self, judgement: Judgement, balances: Balances) -> Excess | None:
-        if not (judgement.tolerated if judgement.refusal is None else judgement.refused):
+        refused = judgement.refused
+        if judgement.claims and judgement.claims.is_too_high:
+            refused = [*refused, judgement.claims.shortage()]
+        if not (judgement.tolerated if judgement.refusal is None else refused):
             return None
         selection = balances.namespace_ledger(self.path.namespace).selection
         quotas = [account.quota for account in judgement.accounts]
         uid = selection.uid if selection is not None else ""
-        return Excess(judgement.refused, judgement.tolerated, quotas, uid)
+        return Excess(refused, judgement.tolerated, quotas, uid)
 
     def judge(self, balances: Balances, variant: Object | None = None) -> Judgement:
         """Checks the request against the quotas without changing the balances.
@@ -157,20 +164,19 @@ class ChargedChange(ObjectChange):
         objections = self._kind.objections(self._attributes, obj, cost, accounts)
         own = balances.namespace_ledger(self.path.namespace).used
         refuse = None
+        claims = None
         refused: list[Shortage] = []
         needs_quota = not cost.exempt and max(asked.values(), default=0) > 0
         if why := self._blocked(balances, needs_quota=needs_quota):
             refuse = partial(self._attributes.forbidden, why)
         elif not cost.exempt:
             refused = [shortage for account in accounts for shortage in account.refuse(asked, prolonged)]
-            objections = [
-                *objections,
-                *too_many_metrics(added, own, accounts),
-                *too_many_claims(added, own, accounts, balances.dependencies.max_claims),
-            ]
-            if refused or objections:
+            objections = [*objections, *too_many_metrics(added, own, accounts)]
+            claims = near_claim_bound(added, own, accounts, balances.dependencies.max_claims)
+            claim_bound = claims.objection() if claims and claims.is_too_high else ""
+            if refused or objections or claim_bound:
                 notes = field_errors.describe_defaults(self._attributes.defaulted)
-                refuse = partial(refusal, self._attributes, refused, [*objections, *notes])
+                refuse = partial(refusal, self._attributes, refused, [*objections, *notes], claim_bound)
         elif REPORTED_BY_TENANT in self._attributes.relied_on and (
             crowded := list(too_many_metrics(added, own, accounts))
         ):
@@ -181,7 +187,7 @@ class ChargedChange(ObjectChange):
             refuse = partial(refusal, self._attributes, refused)
         checked = {} if cost.exempt else asked
         tolerated = [found for account in accounts for found in account.tolerate(checked, prolonged)]
-        return Judgement(cost, accounts, asked, added, refuse, tolerated, refused, prolonged)
+        return Judgement(cost, accounts, asked, added, refuse, tolerated, refused, prolonged, claims)
 
     def _needs_check(self, obj: Object) -> bool:
         return self._old is None or self._kind.needs_check(self._attributes, obj)

@@ -44,9 +44,9 @@ class RefusalQuery:
 class Exceeded:
     """A limit or a budget that was exceeded.
 
-    `quota` has the form `namespace/name`. `metric` is empty in the row that combines the refusals of several
-    workloads. `max_requested` is the largest amount that one request asked for, ready for display, or "" if the
-    server reports none.
+    `quota` has the form `namespace/name`, and is empty for the maximum number of a namespace's claims. `metric` is
+    empty in the row that combines the refusals of several workloads. `max_requested` is the largest amount that one
+    request asked for, ready for display, or "" if the server reports none.
     """
 
     quota: str

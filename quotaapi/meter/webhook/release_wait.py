@@ -28,7 +28,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, exceeded_claim_bound, is_claim_bound, shortages_of
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims.client import ClaimRefused
@@ -92,6 +92,9 @@ class ReleaseWaiter:
     async def _wait(self, refusal: ClaimRefused, namespace: str, endings: Sequence[Ending], deadline: float) -> bool:
         """Waits if the endings hold all that a request lacks. Reports whether they do, and were released in time."""
         limits = [shortage for shortage in shortages_of(refusal.causes) if isinstance(shortage, ExceededLimit)]
+        if any(map(is_claim_bound, refusal.causes)):
+            # This cause has no amounts, so assume that the request only lacks its own claim.
+            limits.append(exceeded_claim_bound(requested=1, used=0, limited=0))
         if not limits or len(limits) != len(refusal.causes):
             return False
         awaited: list[Ending] = []

@@ -9,6 +9,7 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
     BudgetSpent     namespace/name[metric]  spent=501500m,budget=500,renewalTime=2026-06-01T00:00:00Z,requestable=true
     BudgetTooSmall  namespace/name[metric]  requested=90k,budget=1k,currency=EUR
     Objection                               a sentence giving any other reason for the same refusal
+    Objection       quotaclaims             a sentence saying that the namespace has too many claims
     Note                                    a sentence from the meter that explains the other causes
 
 This format is part of the API (docs/reference/api.md), so it must not change. The sentence for people can be
@@ -23,12 +24,12 @@ from typing import Any, ClassVar, Final
 from urllib.parse import quote, unquote
 
 from apis.garden.v1beta1.common.amounts import shown_amount
-from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, format_of_limit
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, canonical_metric, format_of_limit
 from apis.garden.v1beta1.quotas.budget import unit_suffix
 from apis.garden.v1beta1.quotas.budget_use import BudgetUse
 from apis.meta.errors import Cause
 from apis.meta.field_errors import go_quote
-from apis.meta.types.quantity import Format, nano_hours_of, nanos_of, text_of
+from apis.meta.types.quantity import NANOS, Format, nano_hours_of, nanos_of, text_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.types.units import ZERO, NanoHours, Nanos
 from apis.meta.unstructured import text_at
@@ -181,6 +182,16 @@ class TooFastForBudget(_QuotaMetric):
 
 
 Shortage = ExceededLimit | ExhaustedBudget | TooFastForBudget
+
+
+def exceeded_claim_bound(requested: int, used: int, limited: int) -> ExceededLimit:
+    """Returns the maximum number of a namespace's claims as an exceeded limit whose quota has no name."""
+    return ExceededLimit(("", ""), CLAIM_COUNT, "DecimalSI", NANOS * requested, NANOS * used, NANOS * limited)
+
+
+def is_claim_bound(cause: Mapping[str, Any]) -> bool:
+    """Reports whether a cause says that the namespace has too many claims."""
+    return text_at(cause, "reason") == OBJECTION and text_at(cause, "field") == CLAIM_COUNT
 
 
 def shortages_of(causes: Iterable[Mapping[str, Any]]) -> list[Shortage]:

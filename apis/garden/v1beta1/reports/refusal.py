@@ -46,7 +46,10 @@ PARAMETERS: Final = {
 """The query parameters for listing refusals, each with its type and description."""
 
 _CAUSE = {
-    "quotaRef": quota_reference("The quota that was exceeded.", immutable=False),
+    "quotaRef": quota_reference(
+        "The quota that was exceeded. Absent if the namespace has reached the server's maximum number of claims.",
+        immutable=False,
+    ),
     "metric": String(doc="The metric, as it is written in the quota. Absent in the remainder."),
     "reason": String(
         doc=f"`{QUOTA_EXCEEDED}` for a limit, and `{BUDGET_SPENT}` or `{BUDGET_TOO_SMALL}` for a budget. "

@@ -97,7 +97,7 @@ def _exceeded_cell(row: Refusal) -> Cell:
         for cause in row.exceeded
         if cause.metric
     )
-    quotas = (cause.quota for cause in row.exceeded)
+    quotas = (cause.quota for cause in row.exceeded if cause.quota)
     return Cell(", ".join(dict.fromkeys(nouns)) or "Various limits", note=", ".join(dict.fromkeys(quotas)))
 
 

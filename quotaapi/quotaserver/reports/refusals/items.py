@@ -37,7 +37,7 @@ def sum_item(namespace: str, quota: str, action: Action, tally: Tally) -> Object
 
 
 def _cause_fields(cause: RecordedCause, tally: Tally) -> Object:
-    fields = _quota_field(cause.lineage[-1].name)
+    fields = _quota_field(cause.lineage[-1].name) if cause.lineage else {}
     if cause.metric:
         fields |= {"metric": cause.metric, "reason": cause.reason}
     # A spent budget has no amount of its own. Any amount comes from a limit, which the client might not see.

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from admission.quota.write_rules.claim_bound import too_many_claims
+from admission.quota.write_rules.claim_bound import near_claim_bound
 from apis.meta.errors import StatusError
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
 from tests.helpers.objects.builders import a_claim, a_quota
@@ -43,6 +43,7 @@ def test_a_top_level_quota_replaces_the_bound(of_root: str, of_child: str, expec
 def test_a_review_of_several_claims_counts_all_of_them(replicas: int, is_refused: bool) -> None:
     added = nanos({"quotaclaims": replicas})
 
-    objections = list(too_many_claims(added, nanos({"quotaclaims": 1}), [], max_claims=3))
+    claims = near_claim_bound(added, nanos({"quotaclaims": 1}), [], max_claims=3)
 
-    assert ["exceeded quota:" in text for text in objections] == ([True] if is_refused else [])
+    assert claims is not None
+    assert claims.is_too_high == is_refused
