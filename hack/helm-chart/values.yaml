@@ -103,7 +103,7 @@ etcd:
   securityContext: {}
   containerSecurityContext: {}
 
-# Stop the servers and the meter, and start a pod in which you can [import data](docs/tasks/export.md#import-into-a-new-installation). Only for a new installation.
+# Stop the servers and the meter, and start a pod in which you can [import data](docs/tasks/export.md#import-into-a-new-installation). Only for an installation without data.
 importMode: false
 
 backup:

@@ -68,7 +68,7 @@ def test_after_losing_all_volumes_nothing_is_admitted_and_a_backup_is_restored(
     with nothing_is_admitted(team):
         lose_all_data(node)
         until_first_error(node, "data is missing", "Restoring the chart's etcd")
-        for command in ("verify", "backup /data --keep=1"):
+        for command in ("verify", "backup /dev/shm --keep=1"):
             in_server = ("exec", OURS, "deploy/quotaapi", "--", "sh", "-c")
             done = node.attempt("kubectl", *in_server, f"quotaapi {command} $ETCD_OPTIONS")
             assert done.returncode != 0

@@ -50,6 +50,21 @@ def test_each_pod_gets_the_global_settings_and_those_of_its_component() -> None:
         assert container["securityContext"]["capabilities"] == {"drop": ["ALL"]}
 
 
+def test_no_pod_keeps_a_cluster_autoscaler_from_removing_its_node() -> None:
+    objects = rendered(EVERYTHING)
+
+    on_the_nodes_disk = [
+        (name, volume["name"])
+        for name, pod in templates(objects).items()
+        for volume in pod["spec"].get("volumes") or ()
+        if "hostPath" in volume or ("emptyDir" in volume and volume["emptyDir"].get("medium") != "Memory")
+    ]
+    budgets = [obj["spec"] for (kind, _), obj in objects.items() if kind == "PodDisruptionBudget"]
+    assert on_the_nodes_disk == []
+    assert {budget["maxUnavailable"] for budget in budgets} == {1}
+    assert "Pod" not in {kind for kind, _ in objects}
+
+
 def test_on_openshift_no_pod_asks_for_a_user_or_a_group() -> None:
     done = helm(EVERYTHING, "--api-versions=security.openshift.io/v1")
 

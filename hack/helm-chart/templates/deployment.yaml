@@ -44,7 +44,6 @@ spec:
         - serve
         - "--bind-address=::"
         - --secure-port={{ .Values.securePort }}
-        - --data-dir=/data
         - --tls-cert-file=/serving/tls.crt
         - --tls-private-key-file=/serving/tls.key
         - --store-id-namespace={{ .Release.Namespace }}
@@ -97,8 +96,6 @@ spec:
         - name: serving
           mountPath: /serving
           readOnly: true
-        - name: data
-          mountPath: /data
         {{- include "quotaapi.etcdMount" . | nindent 8 }}
         {{- with .Values.volumeMounts }}
         {{- toYaml . | nindent 8 }}
@@ -108,8 +105,6 @@ spec:
         secret:
           secretName: quotaapi-serving
           defaultMode: 0440
-      - name: data
-        emptyDir: {}
       {{- include "quotaapi.etcdVolume" . | nindent 6 }}
       {{- with .Values.volumes }}
       {{- toYaml . | nindent 6 }}

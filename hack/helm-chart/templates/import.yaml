@@ -1,5 +1,5 @@
 {{- if .Values.importMode }}
-# The pod in which you run `quotaapi import` (docs/tasks/export.md, "Import into a new installation").
+# The pod in which you run `quotaapi import` (docs/tasks/export.md).
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -27,7 +27,7 @@ spec:
           mountPath: /tmp
         {{- include "quotaapi.etcdMount" . | nindent 8 }}
       volumes:
-      # The import reads its input twice, so it keeps a copy here.
+      # The import reads its input twice, so it keeps a copy here. This also keeps a cluster autoscaler from interrupting it.
       - name: tmp
         emptyDir: {}
       {{- include "quotaapi.etcdVolume" . | nindent 6 }}

@@ -97,7 +97,7 @@ spec:
           secretName: {{ .Values.hub.kubeconfigSecret | default "quotaapi-hub" }}
           defaultMode: 0440
       {{- end }}
-      # The private key passes through a file.
+      # The private key passes through a file. A volume on disk would keep a cluster autoscaler from removing the node.
       - name: tmp
         emptyDir:
           medium: Memory
