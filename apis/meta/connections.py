@@ -17,12 +17,15 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from ipaddress import ip_address
 from typing import Any, Final
 from weakref import WeakSet
 
 import aiohttp
 from aiohttp.client_proto import ResponseHandler
 from aiohttp.connector import Connection
+
+from apis.meta.resolver import LastKnownResolver
 
 GIVEN_UP_SECONDS: Final = 1.0
 """A request that is cancelled after this long counts as timed out, because callers have deadlines of their own."""
@@ -50,11 +53,25 @@ def enable_keepalive(sock: socket.socket, *, unacknowledged_seconds: float = 0) 
 
 
 class ConnectionPool(aiohttp.TCPConnector):
-    """A `TCPConnector` that uses TCP keepalive and can discard its idle connections. It takes the same options."""
+    """A `TCPConnector` that uses TCP keepalive, outlasts a DNS outage, and can discard its idle connections."""
 
     def __init__(self, **options: Any) -> None:
-        super().__init__(socket_factory=_new_socket, **options)
+        self._last_known = LastKnownResolver()
+        super().__init__(socket_factory=_new_socket, resolver=self._last_known, **options)
         self._released = WeakSet[ResponseHandler]()
+
+    async def close(self, *, abort_ssl: bool = False) -> None:
+        try:
+            await super().close(abort_ssl=abort_ssl)
+        finally:
+            await self._last_known.close()
+
+    def keep_resolving(self, host: str, port: int) -> None:
+        """Keeps a host's addresses up to date until the pool is closed, even if nothing connects to it."""
+        try:
+            ip_address(host.strip("[]"))
+        except ValueError:
+            self._last_known.keep_resolving(host, port, socket.AddressFamily(self.family))
 
     async def connect(self, *arguments: Any, **options: Any) -> Connection:
         connection = await super().connect(*arguments, **options)

@@ -30,7 +30,6 @@ from storage.etcd.errors import (
     response_error,
 )
 from storage.etcd.gateway import UNIX, Gateway, SocketPath, new_connector, normal_url
-from storage.etcd.resolver import LastKnownResolver
 
 _T = TypeVar("_T")
 
@@ -104,13 +103,17 @@ class Client:
             raise ValueError("a socket of etcd must be its only endpoint")
         self._socket = SocketPath(sockets[0]) if sockets else None
         path = self._socket.path if self._socket is not None else ""
-        self._resolver = LastKnownResolver()
+        pool = new_connector(path, tls)
         self._session = aiohttp.ClientSession(
-            connector=new_connector(path, tls, self._resolver),
+            connector=pool,
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=False,
         )
         self._endpoints = [self._endpoint(url, tls is not None) for url in endpoints]
+        if isinstance(pool, ConnectionPool) and len(endpoints) > 1:
+            # Only the first endpoint is used until it fails, and by then DNS may be down too.
+            for endpoint in self._endpoints:
+                pool.keep_resolving(endpoint.gateway.host, endpoint.gateway.port)
 
     def _endpoint(self, url: str, has_tls: bool) -> _Endpoint:
         address = normal_url(url, has_tls)
@@ -119,7 +122,6 @@ class Client:
     async def close(self) -> None:
         """Closes all connections."""
         await self._session.close()
-        await self._resolver.close()
         if self._socket is not None:
             self._socket.close()
 

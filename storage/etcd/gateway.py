@@ -13,7 +13,6 @@ from typing import Final
 from urllib.parse import urlsplit
 
 import aiohttp
-from aiohttp.abc import AbstractResolver
 from etcd3 import AioClient
 
 from apis.meta.connections import ConnectionPool
@@ -67,10 +66,10 @@ class Gateway(AioClient):  # type: ignore[misc]  # etcd3-py is untyped
         self.user_agent = "quotaapi"
 
 
-def new_connector(socket_path: str, tls: ssl.SSLContext | None, resolver: AbstractResolver) -> aiohttp.BaseConnector:
+def new_connector(socket_path: str, tls: ssl.SSLContext | None) -> aiohttp.BaseConnector:
     if socket_path:
         return aiohttp.UnixConnector(socket_path, limit=_CONNECTIONS)
-    return ConnectionPool(ssl=tls if tls is not None else True, limit=_CONNECTIONS, resolver=resolver)
+    return ConnectionPool(ssl=tls if tls is not None else True, limit=_CONNECTIONS)
 
 
 def normal_url(url: str, has_tls: bool) -> str:

@@ -1,18 +1,20 @@
 """The client while DNS fails, is silent, or changes its answer. Only the system's lookup is replaced."""
 
-import asyncio
 import socket
-from collections.abc import AsyncIterator
+import threading
+from collections.abc import AsyncIterator, Iterator
 from functools import partialmethod
 
 import aiohttp
 import pytest
 
+from apis.meta.connections import ConnectionPool
+from apis.meta.resolver import LastKnownResolver
 from apis.meta.storage.transaction import Unavailable
 from storage.etcd import wire
 from storage.etcd.client import Client
-from storage.etcd.resolver import LastKnownResolver
 from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.waiting import until
 
 pytestmark = pytest.mark.integration
 
@@ -26,22 +28,25 @@ class Dns:
     def __init__(self) -> None:
         self.answer: str | int = "127.0.0.1"
         self.lookups = 0
-        self.responds = asyncio.Event()
+        self.responds = threading.Event()
         self.responds.set()
 
-    async def getaddrinfo(self, _host: str, port: int, **_options: object) -> list[object]:
+    def getaddrinfo(self, host: str, port: int, *_options: object) -> list[object]:
+        if host != NAME:
+            return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (host, port))]
         self.lookups += 1
-        await self.responds.wait()
+        self.responds.wait()
         if isinstance(self.answer, int):
             raise socket.gaierror(self.answer, "no address")
         return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (self.answer, port))]
 
 
 @pytest.fixture
-async def dns(monkeypatch: pytest.MonkeyPatch) -> Dns:
+def dns(monkeypatch: pytest.MonkeyPatch) -> Iterator[Dns]:
     dns = Dns()
-    monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", dns.getaddrinfo)
-    return dns
+    monkeypatch.setattr(socket, "getaddrinfo", dns.getaddrinfo)
+    yield dns
+    dns.responds.set()
 
 
 @pytest.fixture
@@ -84,8 +89,39 @@ async def test_a_dns_that_is_always_slow_still_updates_the_address(dns: Dns) -> 
     dns.answer = "127.0.0.2"
     dns.responds.clear()
     assert await address() == "127.0.0.1"
+    await until(lambda: dns.lookups == 2)
     dns.responds.set()
     dns.responds.clear()
 
     assert await address() == "127.0.0.2"
     await resolver.close()
+
+
+async def test_a_spare_member_is_resolved_even_if_its_first_lookup_fails(dns, etcd_process, monkeypatch) -> None:
+    monkeypatch.setattr("apis.meta.resolver.REFRESH_SECONDS", 0.01)
+    dns.answer = socket.EAI_AGAIN
+    spare = f"http://{NAME}:{etcd_process.port}"
+    client = Client([etcd_process.endpoint, spare], connect_seconds=20, timeout_seconds=20)
+    await until(lambda: dns.lookups > 1)
+    dns.answer = "127.0.0.1"
+    failed = dns.lookups
+    await until(lambda: dns.lookups > failed + 1)
+
+    dns.responds.clear()
+
+    assert "version" in await client.call_member(spare, "/maintenance/status")
+    await client.close()
+
+
+async def test_the_pool_for_the_hub_and_for_webhooks_connects_while_dns_is_silent(dns, etcd_process) -> None:
+    pool = ConnectionPool(force_close=True, use_dns_cache=False)
+    async with aiohttp.ClientSession(connector=pool, timeout=aiohttp.ClientTimeout(20)) as session:
+        for _ in range(2):
+            async with session.get(f"http://{NAME}:{etcd_process.port}/version") as response:
+                assert response.status == 200
+            dns.responds.clear()
+
+
+async def test_a_malformed_name_is_an_ordinary_error() -> None:
+    with pytest.raises(socket.gaierror):
+        await LastKnownResolver().resolve("a..b")
