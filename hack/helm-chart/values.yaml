@@ -151,6 +151,9 @@ readSecrets: true
 # Create NetworkPolicies that restrict traffic to and from the servers, the meter, etcd and the web UI.
 networkPolicy: true
 
+# NetworkPolicy peers that [may connect](docs/tasks/chart.md#restrict-network-access) to the servers, the meter and etcd's metrics. List the addresses of kube-apiserver, and Prometheus. If empty, anyone can connect.
+clients: []
+
 # Ports on which the NetworkPolicies allow pods to reach kube-apiserver. Helm also adds the port shown by `kubectl get endpointslice kubernetes`, except with `helm template`, which cannot look it up.
 apiServerPorts: [443, 6443]
 
@@ -161,7 +164,7 @@ webhookPorts: [443, 8443, 9443]
 verify: true
 
 meter:
-  # Run [the meter](docs/tasks/chart.md#the-meter), which counts this cluster's pods and other objects against quotas.
+  # Run [the meter](docs/tasks/meter.md), which counts this cluster's pods and other objects against quotas.
   enabled: true
   # This cluster's name in claims and on the bill. To change it later, see [Rename a cluster](docs/reference/clusters.md#rename-a-cluster).
   cluster: local
@@ -186,8 +189,6 @@ meter:
       memory: 512Mi
   # Additional arguments for `quotaapi meter`, such as `--exclude-namespace=etcd`.
   extraArgs: []
-  # NetworkPolicy peers that may connect to the meter. List the addresses of kube-apiserver, and Prometheus. If empty, anyone can connect.
-  clients: []
   # Install [the deletion policy](docs/reference/security.md#the-deletion-policy), which keeps tenants from removing pods and claims that are still in use. Recommended for production.
   deletionPolicy: false
   # Allow the meter to evict and delete pods, which [budgets with `whenSpent: Evict`](docs/tasks/eviction.md) need.

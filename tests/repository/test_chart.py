@@ -163,14 +163,14 @@ def test_only_the_values_for_production_require_several_nodes() -> None:
 
 
 @pytest.mark.parametrize("clients", [[], [{"ipBlock": {"cidr": "10.1.0.0/28"}}]])
-def test_the_notes_ask_for_the_meters_clients_and_name_what_uninstalling_keeps(clients) -> None:
-    values = yaml.safe_dump({**TRIAL, "meter": {"enabled": True, "clients": clients}})
+def test_the_notes_ask_for_the_clients_and_name_what_uninstalling_keeps(clients) -> None:
+    values = yaml.safe_dump({**TRIAL, "clients": clients})
 
     done = run("helm", "install", "q", str(CHART), "--dry-run=client", "-f-", stdin=values)
 
     notes = done.stdout.partition("NOTES:")[2]
     assert "keeps etcd's volumes" in notes, done.stderr
-    assert ("Set meter.clients" in notes) is not bool(clients)
+    assert ("Set clients" in notes) is not bool(clients)
 
 
 @pytest.mark.parametrize(("proxy", "port"), [({}, 8080), ({"issuer": "https://i", "image": "p"}, 4180)])
@@ -197,13 +197,15 @@ def test_the_port_of_the_web_ui_changes_everywhere(proxy: Object) -> None:
     assert changed == default.replace("8080", "9090")
 
 
-def test_only_the_given_clients_reach_the_meter() -> None:
+def test_only_the_given_clients_reach_the_servers_the_meter_and_etcds_metrics() -> None:
     clients = [{"ipBlock": {"cidr": "10.1.0.0/28"}}]
 
-    objects = rendered({"meter": {"enabled": True, "clients": clients}})
+    objects = rendered({**EVERYTHING, "clients": clients})
 
-    (rule,) = objects["NetworkPolicy", "quotaapi-meter"]["spec"]["ingress"]
-    assert rule["from"] == clients
+    (servers,) = objects["NetworkPolicy", "quotaapi"]["spec"]["ingress"]
+    (meter,) = objects["NetworkPolicy", "quotaapi-meter"]["spec"]["ingress"]
+    _, metrics = objects["NetworkPolicy", "quotaapi-etcd"]["spec"]["ingress"]
+    assert [rule["from"] for rule in (servers, meter, metrics)] == [clients] * 3
 
 
 def test_etcd_admits_every_pod_that_connects_to_it() -> None:
@@ -315,7 +317,11 @@ def test_servers_and_verification_use_the_given_etcd() -> None:
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),
         ({**TRIAL, "ui": {"url": "http://quota.example.com"}}, "ui.url"),
         ({**TRIAL, "image": {"repository": "registry:5000/quotaapi:1"}}, "must not have a tag"),
-        ({**TRIAL, "meter": {"clients": [{"cidr": "10.0.0.0/28"}]}}, "cidr.* not allowed"),
+        ({**TRIAL, "clients": [{"cidr": "10.0.0.0/28"}]}, "cidr.* not allowed"),
+        (
+            yaml.safe_load(example("docs/reference/platforms.md", "host-network")) | {"clients": [{"podSelector": {}}]},
+            "clients can't protect",
+        ),
         (
             {"ui": {"enabled": True, "port": 4180, "oauth2Proxy": {"issuer": "i", "image": "p"}}},
             "ui.port must not be 4180",

@@ -99,6 +99,20 @@ spec:
       app.kubernetes.io/name: {{ .name }}
 {{- end }}
 
+{{- /*
+The ingress rule of a port that answers without credentials. Takes the root context and the port. By default it admits
+everyone, because the chart can't know kube-apiserver's addresses.
+*/}}
+{{- define "quotaapi.clientIngress" -}}
+- ports:
+  - port: {{ index . 1 }}
+    protocol: TCP
+  {{- with (index . 0).Values.clients }}
+  from:
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}
+
 {{- define "quotaapi.dnsEgress" -}}
 - ports:
   - port: 53

@@ -232,9 +232,7 @@ spec:
   {{- end }}
   {{- if .Values.monitoring.enabled }}
   # This port serves only metrics and health checks.
-  - ports:
-    - port: 2381
-      protocol: TCP
+  {{- include "quotaapi.clientIngress" (list $ 2381) | nindent 2 }}
   {{- end }}
   egress:
   - to:

@@ -9,6 +9,6 @@
 {{- if and $meter .Values.hostNetwork (eq (int .Values.securePort) (int .Values.meter.securePort)) }}
 {{- fail "with hostNetwork, securePort and meter.securePort must differ, so that a server and a meter can share a node" }}
 {{- end }}
-{{- if and $meter .Values.meter.clients }}
-{{- fail "meter.clients has no effect with meter.hostNetwork, because NetworkPolicies don't apply there. Remove it, and restrict meter.securePort with the nodes' firewall" }}
+{{- if and .Values.clients (or $meter (not .Values.meter.enabled)) (or .Values.hostNetwork .Values.hub.url) }}
+{{- fail "clients can't protect pods with hostNetwork, because NetworkPolicies don't apply there. Remove it, and restrict their ports with the nodes' firewall" }}
 {{- end }}

@@ -162,14 +162,7 @@ spec:
       app.kubernetes.io/name: quotaapi-meter
   policyTypes: ["Ingress", "Egress"]
   ingress:
-  # docs/tasks/chart.md, "The meter", says why to add `from` with the addresses of kube-apiserver.
-  - ports:
-    - port: {{ .Values.meter.securePort }}
-      protocol: TCP
-    {{- with .Values.meter.clients }}
-    from:
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+  {{- include "quotaapi.clientIngress" (list $ .Values.meter.securePort) | nindent 2 }}
   egress:
   {{- include "quotaapi.clusterEgress" . | nindent 2 }}
 {{- end }}

@@ -11,10 +11,7 @@ spec:
       app.kubernetes.io/name: quotaapi
   policyTypes: ["Ingress", "Egress"]
   ingress:
-  # kube-apiserver usually isn't a pod that a selector could match. Instead, the server asks every client for a certificate.
-  - ports:
-    - port: {{ .Values.securePort }}
-      protocol: TCP
+  {{- include "quotaapi.clientIngress" (list $ .Values.securePort) | nindent 2 }}
   egress:
   {{- if .Values.etcd.servers }}
   - ports:

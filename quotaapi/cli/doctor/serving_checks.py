@@ -45,6 +45,7 @@ _REGISTER: Final = "quotaapi-register"
 _VERIFY: Final = "quotaapi-verify"
 _METER_HOOKS: Final = ("quotaapi-check-meters", "quotaapi-install-meters")
 _WEBHOOK: Final = f"validatingwebhookconfiguration {METER}"
+_CHECK_ACCESS: Final = "Check that the Helm value `clients` includes kube-apiserver, and that no firewall blocks it."
 
 
 def check_installation(state: ClusterState) -> Iterator[Finding]:
@@ -88,11 +89,10 @@ def check_api(state: ClusterState) -> Iterator[Finding]:
         cause = available.get("message") if available.get("status") == "False" else state.api_error
         reason = "Unavailable"
         problem = f"The API is unavailable: {cause or 'no status yet'}"
-    remedy = "Check that no firewall or NetworkPolicy keeps kube-apiserver from reaching the servers."
     if SERVERS in state.workloads and _REGISTER in state.workloads:
-        yield error(reason, problem, f"{remedy} Then register them again:", run_now(state, _REGISTER))
+        yield error(reason, problem, f"{_CHECK_ACCESS} Then register the servers again:", run_now(state, _REGISTER))
     else:
-        yield error(reason, problem, f"Start the servers, for example with `helm upgrade`. {remedy}")
+        yield error(reason, problem, f"Start the servers, for example with `helm upgrade`. {_CHECK_ACCESS}")
 
 
 def check_meter(state: ClusterState) -> Iterator[Finding]:
@@ -145,8 +145,7 @@ def check_webhook(state: ClusterState) -> Iterator[Finding]:
     elif not state.has_api:
         yield NEEDS_API
     elif state.probe_error:
-        remedy = "Check that the Helm value meter.clients includes kube-apiserver, and that no firewall blocks it."
-        yield error("WebhookUnreachable", f"A dry run didn't reach the meter: {state.probe_error}", remedy)
+        yield error("WebhookUnreachable", f"A dry run didn't reach the meter: {state.probe_error}", _CHECK_ACCESS)
     elif not state.webhooks and state.hub:
         yield skipped("It isn't installed. That is only right if all Meters have the action Observe.")
     elif not state.webhooks and METER not in state.workloads:

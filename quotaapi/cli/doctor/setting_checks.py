@@ -20,7 +20,7 @@ from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.doctor.dependencies import critical_daemon_sets, dependencies, intercepts
 from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, error, skipped, warning
 from quotaapi.cli.doctor.serving_checks import is_meter_down
-from quotaapi.cli.doctor.state import DELETION_POLICY, METER, ClusterState
+from quotaapi.cli.doctor.state import DELETION_POLICY, METER, SERVERS, ClusterState
 from quotaapi.kube import kueue
 
 _EXCLUSION_HINT: Final = "Pods in that namespace are then neither limited nor billed."
@@ -85,13 +85,16 @@ def check_exclusions(state: ClusterState) -> Iterator[Finding]:
 
 
 def check_clients(state: ClusterState) -> Iterator[Finding]:
-    if METER not in state.workloads:
-        yield skipped(f"There is no Deployment {METER}.")
-    elif _admits_tenants(state):
-        problem = "Tenants' pods can connect to the meter, so a tenant could reserve other teams' quota."
+    installed = [name for name in (SERVERS, METER) if name in state.workloads]
+    if not installed:
+        yield skipped(f"There is no Deployment {SERVERS} or {METER}.")
+    elif exposed := [name for name in installed if _admits_tenants(state, state.network_policies.get(name))]:
+        problem = (
+            f"Tenants can connect to the pods of {' and '.join(exposed)}, so they could get other teams' pods refused."
+        )
         remedy = (
-            "Allow only kube-apiserver and Prometheus, with the Helm value meter.clients. "
-            'With meter.hostNetwork, use a firewall instead. See docs/tasks/chart.md, "The meter".'
+            "Allow only kube-apiserver and Prometheus, with the Helm value `clients`. "
+            'With hostNetwork, use a firewall instead. See docs/tasks/chart.md, "Restrict network access".'
         )
         yield warning("OpenToAll", problem, remedy)
 
@@ -262,10 +265,10 @@ def _denies(state: ClusterState, binding: Object) -> bool:
     return binding["spec"]["policyName"] in state.policies and "Deny" in binding["spec"]["validationActions"]
 
 
-def _admits_tenants(state: ClusterState) -> bool:
-    """Reports whether the meter's NetworkPolicy is missing, or lets tenants' pods connect."""
-    rules = list_at(state.network_policy, "spec", "ingress")
-    if state.network_policy is None or not all(rule.get("from") for rule in rules):
+def _admits_tenants(state: ClusterState, policy: Object | None) -> bool:
+    """Reports whether a NetworkPolicy is missing, or lets tenants' pods connect."""
+    rules = list_at(policy, "spec", "ingress")
+    if policy is None or not all(rule.get("from") for rule in rules):
         return True
     return any(_includes_tenants(state, peer) for rule in rules for peer in rule["from"])
 

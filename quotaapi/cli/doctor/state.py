@@ -79,7 +79,7 @@ class ClusterState:
     jobs: Sequence[Object] = ()
     volume_claims: Mapping[str, Object] = field(default_factory=dict)
     secrets: Set[str] = frozenset()
-    network_policy: Object | None = None
+    network_policies: Mapping[str, Object] = field(default_factory=dict)
     store_id: str = ""
     storage_classes: Set[str] = frozenset()
     health: Mapping[str, bool] = field(default_factory=dict)
@@ -241,7 +241,7 @@ async def _with_own_namespace(client: KubeClient, state: ClusterState) -> Cluste
         jobs=await _items(client, f"/apis/batch/{ours}/jobs"),
         volume_claims=await _by_name(client, f"/api/{ours}/persistentvolumeclaims"),
         secrets={secret["metadata"]["name"] for secret in list_at(secrets.body, "items")},
-        network_policy=await find(client, f"/apis/networking.k8s.io/{ours}/networkpolicies/{METER}"),
+        network_policies=await _by_name(client, f"/apis/networking.k8s.io/{ours}/networkpolicies"),
         store_id=text_at(await find(client, f"/api/{ours}/configmaps/{CONFIG_MAP}"), "data", "id"),
     )
 

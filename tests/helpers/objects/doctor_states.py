@@ -88,7 +88,7 @@ def deletion_policy(action: str = "Deny", resources: Object = METERED) -> Object
 
 
 def clients(**peer: object) -> Object:
-    return {"network_policy": {"spec": {"ingress": [{"from": [peer]}]}}}
+    return {"network_policies": {name: {"spec": {"ingress": [{"from": [peer]}]}} for name in (SERVERS, METER)}}
 
 
 def job(component: str, outcome: str, reason: str = "BackoffLimitExceeded", day: int = 1) -> Object:

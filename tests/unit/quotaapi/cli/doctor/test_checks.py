@@ -114,8 +114,11 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ({"clusters": [excluding("vision")]}, ["NoNamespaces", "SelectedButExcluded"]),
         ({"clusters": [excluding()], "namespaces": {**SOUND.namespaces, "kube-system": LABEL}}, []),
         ({"clusters": [excluding("etcd")], "namespaces": {**SOUND.namespaces, "etcd": {}}}, []),
-        ({"network_policy": None}, ["OpenToAll"]),
-        ({"network_policy": {"spec": {"ingress": [{"ports": []}]}}}, ["OpenToAll"]),
+        ({"network_policies": {}}, ["OpenToAll"]),
+        *(
+            ({"network_policies": {**SOUND.network_policies, name: {"spec": {"ingress": [{}]}}}}, ["OpenToAll"])
+            for name in ("quotaapi", "quotaapi-meter")
+        ),
         (
             {"workloads": using_etcd("https://etcd-0.etcd.vision.svc.cluster.local:2379")},
             CIRCULAR,

@@ -111,7 +111,7 @@ REJECTED: Object = {
         ({"meters": [TYPO | status("Ready", "True")]}, ["requests.nvidia.com/gpu"]),
         ({"volume_claims": claims("Bound", *VOLUMES)}, ["snapshots", "backup.claim"]),
         ({"jobs": [job(BACKUP, "Failed")]}, ["job-1", "--from=cronjob/quotaapi-backup"]),
-        ({"probe_error": "timeout"}, ["dry run", "meter.clients"]),
+        ({"probe_error": "timeout"}, ["dry run", "`clients`"]),
         (SWITCH_ON, ["kubectl annotate"]),
     ],
 )
@@ -154,4 +154,4 @@ def test_the_cause_is_printed_first_and_only_what_was_checked_is_ok(capsys) -> N
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].split()[:2] == ["error", "etcd:"]
     passed = [line.removeprefix("ok").strip() for line in lines if line.startswith("ok")]
-    assert passed == ["Installation", "Nodes", "Backups", "Jobs", "Spreading", "Access to the meter", "Workloads"]
+    assert passed == ["Installation", "Nodes", "Backups", "Jobs", "Spreading", "Network access", "Workloads"]
