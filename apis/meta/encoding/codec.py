@@ -40,6 +40,7 @@ __all__ = [
     "Decoded",
     "decode_json",
     "decode_leniently",
+    "decode_quickly",
     "decode_yaml",
     "decode_yaml_stream",
     "deep_copy",
@@ -92,6 +93,16 @@ def decode_json(data: bytes) -> Decoded:
     return Decoded(value, size=len(data))
 
 
+def decode_quickly(data: bytes) -> Any:
+    """Decodes JSON without looking for duplicate keys or repairing anything. Raises DecodeError."""
+    try:
+        value = _loads(data)
+    except orjson.JSONDecodeError as e:
+        raise DecodeError(_go_message(e)) from e
+    _encode_bounded(value)
+    return value
+
+
 def decode_leniently(data: bytes) -> Any:
     """Decodes JSON from kube-apiserver leniently, so that one unusual object doesn't make a
     whole list unreadable.
@@ -105,7 +116,7 @@ def decode_leniently(data: bytes) -> Any:
     Raises DecodeError if the data still can't be decoded.
     """
     try:
-        return _loads_bounded(data)
+        return decode_quickly(data)
     except DecodeError:
         text = _shallow(data).decode(errors="replace")
     try:
@@ -113,7 +124,7 @@ def decode_leniently(data: bytes) -> Any:
     except ValueError as error:
         raise DecodeError(str(error)) from error
     # Encoding replaces the lone surrogates that result from escapes such as \ud800.
-    return _loads_bounded(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
+    return decode_quickly(json.dumps(value, ensure_ascii=False).encode(errors="replace"))
 
 
 def _shallow(data: bytes) -> bytes:
@@ -228,15 +239,6 @@ def _loads(data: bytes) -> Any:
     # that whitespace, it allocates enough for compact JSON.
     data = data.lstrip(_WHITESPACE)
     return orjson.loads(data[:1] + data[1:].lstrip(_WHITESPACE))
-
-
-def _loads_bounded(data: bytes) -> Any:
-    try:
-        value = _loads(data)
-    except orjson.JSONDecodeError as e:
-        raise DecodeError(_go_message(e)) from e
-    _encode_bounded(value)
-    return value
 
 
 def _encode_bounded(value: Any, wrapping: int = _WRAPPING) -> bytes:

@@ -68,6 +68,8 @@ FORM_VIEWS: Final[dict[str, ViewFunction]] = {
     f"/requests/{_OBJECT}/withdraw": requests.withdraw,
 }
 
+_STATIC_FILES: Final = {file.name: file for file in Path(__file__).with_name("static").iterdir()}
+
 _MAX_FIELDS: Final = 10_000
 
 _HEADERS: Final = {
@@ -113,7 +115,7 @@ def application(login: Login, reads: WatchedReads, notice: str = "", clock: Cloc
         for method in ("GET", "POST"):
             app.router.add_route(method, path, partial(handle, view, live=False))
     login.add_routes(app.router)
-    app.router.add_static("/static", Path(__file__).with_name("static"))
+    app.router.add_get("/static/{name:.*}", _static)
     app.router.add_get("/healthz", _healthz)
     app.router.add_route("*", "/{path:.*}", partial(handle, _not_found, live=False))
     app.on_response_prepare.append(_add_headers)
@@ -159,6 +161,13 @@ async def _form(request: web.Request) -> dict[str, str]:
     except ValueError:
         raise web.HTTPBadRequest(text="The form has too many fields.") from None
     return {name: value.replace("\r\n", "\n") if "\n" in value else value.strip() for name, value in fields}
+
+
+async def _static(request: web.Request) -> web.FileResponse:
+    """Serves one of the static files. Anyone can ask, so other names never reach the file system."""
+    if file := _STATIC_FILES.get(request.match_info["name"]):
+        return web.FileResponse(file)
+    raise web.HTTPNotFound
 
 
 async def _healthz(_request: web.Request) -> web.Response:

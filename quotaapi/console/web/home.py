@@ -12,6 +12,7 @@ from aiohttp import web
 
 from apis.meta.types.names import dns1123_label
 from quotaapi.console.web.visit import Visit
+from quotaapi.console.web.visitors import cookie
 
 _KEEP_SECONDS: Final = 365 * 86400
 
@@ -29,7 +30,7 @@ async def find_home(visit: Visit) -> None:
     if visit.everywhere:
         return
     chosen = visit.query.get("namespace", "") if visit.request.path == "/" else ""
-    remembered = visit.request.cookies.get(_cookie(visit), "")
+    remembered = cookie(visit.request, _cookie_name(visit))
     shown = visit.namespace or visit.query.get("namespace", "")
     candidates = (chosen, remembered, visit.visitor.namespace, shown)
     for name in candidates:
@@ -54,11 +55,11 @@ async def has_rights(visit: Visit, namespace: str) -> bool:
 
 
 def remember_home(visit: Visit, response: web.StreamResponse) -> None:
-    if visit.home and visit.home != visit.request.cookies.get(_cookie(visit)):
-        response.set_cookie(_cookie(visit), visit.home, max_age=_KEEP_SECONDS, httponly=True, samesite="Strict")
+    if visit.home and visit.home != cookie(visit.request, _cookie_name(visit)):
+        response.set_cookie(_cookie_name(visit), visit.home, max_age=_KEEP_SECONDS, httponly=True, samesite="Strict")
 
 
-def _cookie(visit: Visit) -> str:
+def _cookie_name(visit: Visit) -> str:
     """Returns the name of the cookie that remembers the home namespace.
 
     The name includes the namespace of the kubeconfig context, so that after switching contexts the user

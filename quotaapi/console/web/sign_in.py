@@ -14,7 +14,7 @@ from aiohttp import web
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.web.rendering import screen_html
 from quotaapi.console.web.visit import Screen, Visit
-from quotaapi.console.web.visitors import Login, Visitor
+from quotaapi.console.web.visitors import Login, Visitor, cookie
 from quotaapi.kube.errors import KubeError
 
 _COOKIE_LENGTH: Final = 4000
@@ -41,7 +41,7 @@ class TokenLogin(Login):
         router.add_route("POST", "/sign-out", self._sign_out)
 
     def _identify(self, request: web.Request) -> Visitor:
-        token = "".join(request.cookies.get(name, "") for name in _COOKIES)
+        token = "".join(cookie(request, name) for name in _COOKIES)
         if not _TOKEN.fullmatch(token):
             raise web.HTTPSeeOther(_form_address(request))
         return Visitor(token, self.client.with_token(token), has_signed_in=True)

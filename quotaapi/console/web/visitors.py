@@ -35,6 +35,16 @@ class Visitor:
     has_signed_in: bool = False
 
 
+def cookie(request: web.Request, name: str) -> str:
+    """Returns the value of one of the web UI's own cookies, or an empty string.
+
+    `request.cookies` would parse all cookies, and anyone can send enough of them to make that take 200 ms.
+    """
+    header = ";" + request.headers.get("Cookie", "").replace(" ", "")
+    _, found, rest = header.rpartition(f";{name}=")
+    return rest.partition(";")[0].strip('"') if found else ""
+
+
 class Login(ABC):
     """The base class for the ways in which the web UI identifies users. `address` is the URL to open in a browser."""
 
@@ -82,7 +92,7 @@ class LocalLogin(Login):
         self.address = f"{origin}/?token={self._owner.token}"
 
     def _identify(self, request: web.Request) -> Visitor:
-        token = request.query.get("token", request.cookies.get(self._cookie, ""))
+        token = request.query.get("token", cookie(request, self._cookie))
         if not (token.isascii() and secrets.compare_digest(token, self._owner.token)):
             raise web.HTTPUnauthorized(text="Open the address that is printed in your terminal. It includes a token.")
         if "token" in request.query:

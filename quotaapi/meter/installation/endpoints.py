@@ -1,4 +1,8 @@
-"""Serves the meter's HTTPS port: admission reviews and probes from kube-apiserver, health checks and metrics."""
+"""Serves the meter's HTTPS port: admission reviews and probes from kube-apiserver, health checks and metrics.
+
+Only reviews need a token. Everything else must be cheap, because any pod may be able to ask for it, and it shares the
+event loop with the reviews.
+"""
 
 import asyncio
 import ssl
@@ -6,7 +10,7 @@ import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, nullcontext
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from aiohttp import web
 from prometheus_client import REGISTRY
@@ -29,7 +33,12 @@ MAX_REVIEW_BYTES: Final = 2 * MAX_OBJECT_BYTES
 LARGE_REVIEW_BYTES: Final = 128 * 1024
 """Reviews above this size are processed one at a time to limit memory use. Smaller reviews don't wait for them."""
 
+METRICS_INTERVAL_SECONDS: Final = 0.5
+"""The minimum time between two renderings of the metrics, each of which takes several milliseconds."""
+
 _MAX_PROBE_BYTES: Final = 64 * 1024
+_MAX_PROBE_BRACKETS: Final = 1000
+"""Lists and objects are the expensive part of decoding. A real probe, which is about a Secret, has a few dozen."""
 
 _READY = metrics.sampled("quotaapi_meter_replica_ready", "1 if this replica of the meter passes its /readyz check.")
 _UNAUTHORIZED = metrics.counter(
@@ -70,6 +79,29 @@ class Reviewer(NamedTuple):
     accepts: Callable[[str], bool]
 
 
+class _MetricsPage:
+    """Answers all waiting scrapes with one rendering, which is newer than each of them.
+
+    A cached page would let a client ask again at once, and sending it would then keep the event loop busy.
+    """
+
+    def __init__(self, render: Callable[[], bytes]) -> None:
+        self._render = render
+        self._lock = asyncio.Lock()
+        self._page = b""
+        self._next_instant = 0.0
+
+    async def read(self) -> bytes:
+        loop = asyncio.get_running_loop()
+        due = self._next_instant
+        async with self._lock:
+            if self._next_instant == due:
+                await asyncio.sleep(due - loop.time())
+                self._page = self._render()
+                self._next_instant = loop.time() + METRICS_INTERVAL_SECONDS
+            return self._page
+
+
 class Endpoints:
     """The request handlers for the meter's HTTPS port.
 
@@ -87,11 +119,12 @@ class Endpoints:
         self._reviewers = reviewers
         self._unready = unready
         self._large_review = asyncio.Lock()
+        self._metrics = _MetricsPage(self._render_metrics)
         self.draining = False
         """True during shutdown. The replica still answers reviews, but fails /readyz and closes its connections."""
 
     async def handle(self, request: web.BaseRequest) -> web.Response:
-        match request.method, *request.path.split("/")[1:]:
+        match request.method, *request.path.split("/", 3)[1:]:
             case "POST", name, token if name in self._reviewers:
                 return await self._serve_review(request, self._reviewers[name], token)
             case "POST", "probe", fingerprint:
@@ -105,8 +138,7 @@ class Endpoints:
                 reason = self._why_unready()
                 return web.Response(status=503 if reason else 200, text=reason or "ok")
             case "GET", "metrics":
-                page = metrics.exposition([*REGISTRY.collect(), _READY.of(not self._why_unready())])
-                return web.Response(body=page, headers={"Content-Type": metrics.CONTENT_TYPE})
+                return web.Response(body=await self._metrics.read(), headers={"Content-Type": metrics.CONTENT_TYPE})
         raise web.HTTPNotFound
 
     async def _serve_review(self, request: web.BaseRequest, reviewer: Reviewer, token: str) -> web.Response:
@@ -116,7 +148,7 @@ class Endpoints:
         mark_authenticated(request)
         is_large = (request.content_length or MAX_REVIEW_BYTES) > LARGE_REVIEW_BYTES
         async with self._large_review if is_large else nullcontext():
-            review = await _admission_review(request, MAX_REVIEW_BYTES)
+            review = await _admission_review(request, MAX_REVIEW_BYTES, codec.decode_leniently)
             try:
                 return self._json(await reviewer.review(review))
             except ValueError as error:
@@ -124,9 +156,12 @@ class Endpoints:
                 return web.json_response(bad_request(str(error)).status(), status=400)
 
     async def _serve_probe(self, request: web.BaseRequest, fingerprint: str) -> web.Response:
-        review = await _admission_review(request, _MAX_PROBE_BYTES)
+        review = await _admission_review(request, _MAX_PROBE_BYTES, _decode_probe)
         response = {"uid": review["request"]["uid"], "allowed": True, "warnings": [fingerprint]}
         return self._json({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response})
+
+    def _render_metrics(self) -> bytes:
+        return metrics.exposition([*REGISTRY.collect(), _READY.of(not self._why_unready())])
 
     def _why_unready(self) -> str:
         return "shutting down" if self.draining else self._unready()
@@ -140,10 +175,16 @@ class Endpoints:
         return response
 
 
-async def _admission_review(request: web.BaseRequest, max_bytes: int) -> Object:
+def _decode_probe(body: bytes) -> Any:
+    if body.count(b"{") + body.count(b"[") > _MAX_PROBE_BRACKETS:
+        raise web.HTTPBadRequest(text=f"a probe may have at most {_MAX_PROBE_BRACKETS} lists and objects")
+    return codec.decode_quickly(body)
+
+
+async def _admission_review(request: web.BaseRequest, max_bytes: int, decode: Callable[[bytes], Any]) -> Object:
     try:
         async with asyncio.timeout(TIMEOUT_SECONDS):
-            review = codec.decode_leniently(await request.clone(client_max_size=max_bytes).read())
+            review = decode(await request.clone(client_max_size=max_bytes).read())
     except TimeoutError:
         raise web.HTTPRequestTimeout from None
     except (codec.DecodeError, ConnectionError) as error:

@@ -4,27 +4,24 @@ Run with `-s` to see the measurements.
 """
 
 import asyncio
-import time
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, closing
 from pathlib import Path
-from uuid import uuid4
 
 import pytest
 
 from apis.group import GROUP
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
-from tests.helpers.clients.api import Answer, Api
 from tests.helpers.etcd.inspection import database_bytes, running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.environment import Environment, served
-from tests.helpers.kubernetes.floods import FLOODS, Attacker, padded_children, padded_requests
-from tests.helpers.kubernetes.metering import Metering, Team, create_pod
+from tests.helpers.kubernetes.floods import FLOODS, Attacker, create_pods, padded_children, padded_requests
+from tests.helpers.kubernetes.metering import Metering, Team
 from tests.helpers.kubernetes.people import RBAC, wait_allowed
 from tests.helpers.network.balancer import Balancer
-from tests.helpers.objects.builders import a_meter, a_pod, a_quota, an_object
+from tests.helpers.objects.builders import a_meter, a_quota, an_object
 from tests.helpers.server.chart import rendered
 from tests.helpers.server.process import peak_bytes
 
@@ -86,17 +83,6 @@ def an_editor(name: str) -> Object:
     user = {"apiGroup": RBAC, "kind": "User", "name": name}
     binding = an_object("RoleBinding", name=name, namespace=name, roleRef=role, subjects=[user])
     return binding | {"apiVersion": f"{RBAC}/v1"}
-
-
-async def create_pods(api: Api, namespace: str, seconds: int) -> list[tuple[Answer, float]]:
-    """Creates two pods a second, and returns each response with the seconds that it took."""
-
-    async def create(delay: float) -> tuple[Answer, float]:
-        await asyncio.sleep(delay)
-        began = time.monotonic()
-        return await create_pod(api, a_pod(uuid4().hex, namespace)), time.monotonic() - began
-
-    return await asyncio.gather(*(create(number / 2) for number in range(2 * seconds)))
 
 
 @pytest.mark.parametrize(

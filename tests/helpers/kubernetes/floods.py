@@ -2,12 +2,14 @@
 
 import asyncio
 import random
+import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from io import BytesIO
 from itertools import count
 from typing import Any, NoReturn
+from uuid import uuid4
 
 import aiohttp
 
@@ -15,7 +17,8 @@ from admission.meter_pricing.limited_metrics import MAX_ADDED_NAMES
 from admission.quota.model.selection import MAX_CHILD_QUOTAS
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
-from tests.helpers.kubernetes.metering import pods_in
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.kubernetes.metering import create_pod, pods_in
 from tests.helpers.objects.builders import a_pod, a_quota, a_request
 from tests.helpers.server.process import GROUP_PATH
 
@@ -165,3 +168,14 @@ FLOODS = {
     "labels": Flood(_label_patch),
     "padded-children": Flood(_pod_with_invented_resources),
 }
+
+
+async def create_pods(api: Api, namespace: str, seconds: int) -> list[tuple[Answer, float]]:
+    """Creates two pods a second, and returns each response with the seconds that it took."""
+
+    async def create(delay: float) -> tuple[Answer, float]:
+        await asyncio.sleep(delay)
+        began = time.monotonic()
+        return await create_pod(api, a_pod(uuid4().hex, namespace)), time.monotonic() - began
+
+    return await asyncio.gather(*(create(number / 2) for number in range(2 * seconds)))

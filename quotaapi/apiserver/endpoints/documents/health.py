@@ -5,12 +5,16 @@ if all of its readiness checks pass.
 """
 
 from collections.abc import Callable, Mapping, Sequence
+from typing import Final
 
 from aiohttp import web
 
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.endpoints.response import respond
+
+_MAX_QUERY_LENGTH: Final = 1024
+"""Enough to exclude every check. Anyone can send a query, and parsing the longest one would take 15 ms or more."""
 
 Check = Callable[[], str]
 """A health check, which returns an empty string if it passes, and otherwise the reason for its failure.
@@ -53,6 +57,8 @@ class Health:
             if name not in checks:
                 return respond.no_such_page(exchange)
             return self._one(exchange, group, name)
+        if len(exchange.info.query) > _MAX_QUERY_LENGTH:
+            return respond.text(exchange, f"the query may have at most {_MAX_QUERY_LENGTH} characters\n", status=400)
         parameters = query.parse(exchange.info.query)
         excluded = parameters.get("exclude", ())
         lines, failed = self._run(group, excluded)

@@ -1,22 +1,21 @@
 """Parses a request's method and path, like kube-apiserver's RequestInfoFactory. The functions here never raise."""
 
+import re
 from typing import Final
 from urllib.parse import unquote_plus, unquote_to_bytes
 
 from apis.meta.values import GroupVersion, valueclass
 
 _VERBS: Final = {"GET": "get", "HEAD": "get", "POST": "create", "PUT": "update", "PATCH": "patch"}
+_WATCH_KEY: Final = re.compile("(w|%77)(a|%61)(t|%74)(c|%63)(h|%68)")
 _WATCH_VALUES_OFF: Final = ("0", "false")
 
 # These limits are needed because anyone can send a 64 KiB URL, and unescaping all of it takes a tenth of a
 # second.
 MAX_PARAMETERS: Final = 100
-_MAX_ESCAPED_PATH: Final = 4096
+_MAX_ESCAPED_PATH: Final = 1024
 _UNESCAPED_CHARACTERS: Final = 16
-"""How many characters of a query parameter's name and value are unescaped when looking for `watch=false`.
-
-This is enough for `watch` or `false`, even if every character is escaped.
-"""
+"""How much of the value of `watch` is unescaped. This is enough for `false`, even if every character is escaped."""
 
 
 @valueclass
@@ -30,7 +29,7 @@ class RequestInfo:
     `valid` is False if the path is malformed, which means one of the following:
 
     * It has an empty segment, an escaped slash or invalid UTF-8.
-    * It contains escapes and is longer than 4,096 characters.
+    * It contains escapes and is longer than 1,024 characters.
     """
 
     method: str
@@ -132,6 +131,6 @@ def _asks_to_watch(query: str) -> bool:
     """
     for pair in query.split("&", MAX_PARAMETERS):
         key, _, value = pair.partition("=")
-        if unquote_plus(key[:_UNESCAPED_CHARACTERS]) == "watch":
+        if _WATCH_KEY.fullmatch(key):
             return unquote_plus(value[:_UNESCAPED_CHARACTERS]).lower() not in _WATCH_VALUES_OFF
     return False
