@@ -30,6 +30,7 @@ class Served(ServerProcess):
         etcd_url: str,
         pair: Pair,
         program: Sequence[str] = PROGRAM,
+        arguments: Sequence[str] = (),
     ) -> None:
         super().__init__(
             directory,
@@ -37,6 +38,7 @@ class Served(ServerProcess):
             arguments=(
                 *("--kubeconfig", str(kubeconfig)),
                 *("--tls-cert-file", str(pair.cert), "--tls-private-key-file", str(pair.key)),
+                *arguments,
             ),
             program=program,
         )
@@ -82,9 +84,13 @@ def quotaapi(cluster: RealCluster, *arguments: str) -> str:
 
 @contextmanager
 def served(
-    cluster: RealCluster, directory: Path, etcd_url: str, program: Sequence[str] = PROGRAM
+    cluster: RealCluster,
+    directory: Path,
+    etcd_url: str,
+    program: Sequence[str] = PROGRAM,
+    arguments: Sequence[str] = (),
 ) -> Iterator[Environment]:
-    """Registers a server with a cluster and runs it. `program` is that of a ServerProcess."""
+    """Registers a server with a cluster and runs it. `program` and `arguments` are those of a ServerProcess."""
     port = reserved_port(cluster)
     quotaapi(cluster, "register", "--external-name", "localhost", "--port", str(port))
     token = cluster.kubectl("create", "token", "quotaapi", "-n", "quotaapi").stdout.decode()
@@ -98,6 +104,7 @@ def served(
             etcd_url=etcd_url,
             pair=pair,
             program=program,
+            arguments=arguments,
         )
         for name, at in (("data", port), ("replica", reserved_port(cluster)))
     )
