@@ -14,6 +14,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.metering.silence import STOP_AFTER, STOPPED_METERS
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -73,8 +74,14 @@ class Gap(NamedTuple):
             problem += f" for {some_names(self.affected_namespaces)}"
         start = format_rfc3339(self.start)
         if self.end == ONGOING:
-            return f"{problem} since {start}, so usage and spending from then on may be wrong"
-        return f"{problem} from {start} to {format_rfc3339(self.end)}, so the spending in that time may be wrong"
+            text = f"{problem} since {start}, so usage and spending from then on may be wrong"
+        else:
+            text = f"{problem} from {start} to {format_rfc3339(self.end)}, so the spending in that time may be wrong"
+        return f"{text}, and pods may not have been billed" if self._may_have_stopped_pods() else text
+
+    def _may_have_stopped_pods(self) -> bool:
+        concerns_pods = not self.meters or not STOPPED_METERS.isdisjoint(self.meters)
+        return concerns_pods and not self.namespace and self.end - self.start >= STOP_AFTER
 
 
 def decode_gaps(record: Record | None) -> list[Gap]:

@@ -37,6 +37,7 @@ from typing import Final, NamedTuple, Self
 from admission.enforcement.gaps import Gap
 from apis.garden.storage_keys import heartbeat_key, retired_heartbeat_key
 from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, TIMEOUT_SECONDS
+from apis.garden.v1beta1.metering.silence import STOP_AFTER
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -107,6 +108,11 @@ class Heartbeat(NamedTuple):
         if self.cluster_uid:
             fields["clusterUID"] = self.cluster_uid
         return codec.encode(fields)
+
+    @property
+    def spending_ends(self) -> datetime:
+        """The time at which the sender's pods or ResourceClaims stop spending, unless it is heard again."""
+        return self.heard + STOP_AFTER
 
     def is_overdue(self, now: datetime) -> bool:
         return now - self.time > TIMEOUT

@@ -1,5 +1,6 @@
 """Connects the controllers to a server, and runs them while this replica is the leader."""
 
+import asyncio
 import random
 import time
 from collections.abc import Callable, Iterator
@@ -16,9 +17,11 @@ from quotaapi.controllers.billing.bookkeeping import bookkeeping
 from quotaapi.controllers.billing.history_pruning import deleted_quota_pruning, history_pruning
 from quotaapi.controllers.events.condition_events import condition_events
 from quotaapi.controllers.events.due_events import limit_event, request_event
+from quotaapi.controllers.metering.backdating import Backdating
 from quotaapi.controllers.metering.claim_release import claim_release, cluster_retirement
 from quotaapi.controllers.metering.meter_liveness import meter_liveness
 from quotaapi.controllers.metering.meter_summary import meter_summary
+from quotaapi.controllers.metering.silent_clusters import silent_clusters
 from quotaapi.controllers.orphans.garbage_collector import garbage_collector
 from quotaapi.controllers.orphans.orphaned_objects import report_orphaned_objects
 from quotaapi.controllers.quotas.budget_refresh import budget_refresh
@@ -37,6 +40,7 @@ from quotaapi.controllers.shoots.expiration import shoot_expiration
 from quotaapi.controllers.shoots.lifetime_shortening import lifetime_shortening
 from quotaapi.controllers.shoots.repricing import repricing
 from quotaapi.kube.events import EventRecorder
+from quotaapi.quotaserver.restore_guard import GUARD_SECONDS
 from quotaapi.quotaserver.server import QuotaServer
 from storage.etcd.leases import EtcdLeases
 
@@ -53,12 +57,43 @@ class FencedAdmission:
         return await self.admission.admit(replace(write, fencing_token=self.fencing_token()))
 
 
+async def start_serving(server: QuotaServer) -> None:
+    """Makes up for the time in which no server was running, and then lets this one serve API requests."""
+    await server.generic.storage.stack.reflector.filled.wait()
+    if (cluster := server.generic.serving.delegated) is not None:
+        await cluster.clock.compared.wait()
+    backdating = _backdating(server)
+    if await backdating.is_needed():
+        # The workloads' spending must be loaded first, or it would end at its last checkpoint.
+        lead = partial(backdating.lead, server.workloads.catch_up)
+        async with asyncio.TaskGroup() as tasks:
+            election = tasks.create_task(_elector(server).run([lead]))
+            await backdating.wait()
+            election.cancel()
+    await backdating.forbid()
+    server.startup.finish()
+
+
 async def run_controllers(server: QuotaServer) -> None:
-    """Takes part in leader election, and runs the controllers whenever this replica is the leader. Runs until
-    cancelled.
-    """
+    """Runs the controllers whenever this replica is the leader, until cancelled. Call `start_serving` first."""
+    leader = _elector(server)
+    context = _context(server, leader.fencing_token)
+    recorder = None
+    tasks: list[LeaderTask] = []
+    if (cluster := server.generic.serving.delegated) is not None:
+        recorder = EventRecorder(cluster.client, server.generic.clock, monotonic=time.monotonic)
+        namespaces = server.generic.serving.access.namespaces
+        seconds = server.config.resync_interval_seconds
+        tasks += recorder.run, partial(report_orphaned_objects, context, namespaces, seconds)
+    tasks += (partial(controller.run, context) for controller in _controllers(server, context, recorder))
+    async with asyncio.TaskGroup() as group:
+        group.create_task(_backdating(server).keep_forbidding())
+        await leader.run(tasks)
+
+
+def _elector(server: QuotaServer) -> LeaderElector:
     stack = server.generic.storage.stack
-    leader = LeaderElector(
+    return LeaderElector(
         EtcdLeases(server.generic.storage.store),
         stack.transactor.confirm,
         name=new_uid(),
@@ -66,18 +101,17 @@ async def run_controllers(server: QuotaServer) -> None:
         jitter=random.random,
         unfit=lambda: stack.reflector.fault,
     )
-    context = _context(server, leader.fencing_token)
-    recorder = None
-    tasks: list[LeaderTask] = []
-    if (cluster := server.generic.serving.delegated) is not None:
-        # Controllers record spending, so they need the right time.
-        await cluster.clock.compared.wait()
-        recorder = EventRecorder(cluster.client, server.generic.clock, monotonic=time.monotonic)
-        namespaces = server.generic.serving.access.namespaces
-        seconds = server.config.resync_interval_seconds
-        tasks += recorder.run, partial(report_orphaned_objects, context, namespaces, seconds)
-    tasks += (partial(controller.run, context) for controller in _controllers(server, context, recorder))
-    await leader.run(tasks)
+
+
+def _backdating(server: QuotaServer) -> Backdating:
+    return Backdating(partial(_context, server), server.startup.set_back)
+
+
+def _has_etcd_trouble(server: QuotaServer) -> bool:
+    """Reports whether etcd is unavailable or full, or may just have been restored."""
+    storage = server.generic.storage
+    is_unavailable = bool(server.generic.etcd_health.check())
+    return is_unavailable or storage.store.space_alarm.full or storage.stack.reflector.has_reloaded(GUARD_SECONDS)
 
 
 def _context(server: QuotaServer, fencing_token: Callable[[], FencingToken]) -> ControllerContext:
@@ -115,6 +149,7 @@ def _controllers(
     yield claim_release(context)
     yield cluster_retirement(context)
     yield meter_liveness(context)
+    yield silent_clusters(context, partial(_has_etcd_trouble, server))
     yield meter_summary(context, server.generic.sources.namespaces)
     yield grant_expiration(context)
     yield request_cleanup(context)

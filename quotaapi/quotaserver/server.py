@@ -58,6 +58,7 @@ from quotaapi.quotaserver.reports.registry import reports
 from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from quotaapi.quotaserver.restore_guard import GuardedClaimKind
+from quotaapi.quotaserver.startup import Startup
 from quotaapi.quotaserver.subresources.approval import approval
 from quotaapi.quotaserver.subresources.heartbeat import heartbeat
 from quotaapi.quotaserver.tables import tables
@@ -94,12 +95,14 @@ class QuotaServer:
     resource_quotas: ClusterResourceQuotas | None
     """The cluster's ResourceQuotas, or None if there is no cluster or the ResourceQuota plugin is disabled."""
     workloads: WorkloadRecorder
+    startup: Startup
 
 
 PostStartHook = Callable[[QuotaServer, int], Coroutine[Any, Any, None]]
 """A task that starts once the server is listening, and receives the port number.
 
-On shutdown, it is cancelled before anything else stops.
+API requests are refused until it has finished `QuotaServer.startup`. On shutdown, it is cancelled before
+anything else stops.
 """
 
 
@@ -124,10 +127,11 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     views = ViewCache(config.quota_cache_size * _VIEWS_PER_QUOTA)
     resolver = SelectionResolver(reader, transactor, server.sources.namespaces, views, config.billing_labels)
     recorder = RefusalRecorder(reader, transactor, server.clock)
+    startup = Startup(server.clock)
     dependencies = Dependencies(
         CacheReferenceIndex(reader),
         resolver,
-        server.clock,
+        startup.ledger_time,
         new_uid,
         config.currency,
         PricedMetrics(reader).includes,
@@ -154,12 +158,13 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
     )
-    parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas, sources.workloads)
+    parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas, sources.workloads, startup)
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
+        startup_check=startup.check,
         subresources=_subresources(server, sources),
-        tables=tables(server.group, reader, transactor),
+        tables=tables(server.group, reader, transactor, server.clock),
         admission=partial(_run_admission, evaluator, recorder, sources.workloads),
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator), HeartbeatCollector(reader, server.clock)],
@@ -204,6 +209,7 @@ def _report_sources(
     views = ViewCache(_REPORT_VIEWS)
     return ReportSources(
         reader=stack.reader,
+        transactor=stack.transactor,
         backend=server.storage.store,
         namespaces=server.sources.namespaces,
         metered=metered,

@@ -1,10 +1,11 @@
-"""Drains, a dead node and an outage of etcd on three real workers, with the chart's production values.
+"""Drains, a dead node, an outage of etcd and a night on three real workers, with the chart's production values.
 
 Each test starts by repairing what an earlier one has left, so that one failure doesn't cause others.
 """
 
 import os
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -15,11 +16,13 @@ import pytest
 
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
+from apis.meta.types.times import parse_rfc3339
 from tests.helpers.clients.api import Object
+from tests.helpers.documented import example
 from tests.node.doctor import first_error, follow
 from tests.node.installation import OURS, Team, pod_spec, wait_until_whole
 from tests.node.node import BUSYBOX, TIMEOUT, Node, until
-from tests.node.outages import ETCD, now, stop_etcd
+from tests.node.outages import ETCD, gaps_since, now, stop_etcd
 from tests.node.workers import WORKERS, add_workers, boot, kill, nodes_of, pod_history, remove_workers
 
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
@@ -31,6 +34,10 @@ LIMIT = 5
 """The limit on pods in the namespace that fails closed."""
 GAP_SECONDS = 90
 """Usage that is wrong for longer than this counts as a gap in the bill."""
+GUIDE = "docs/tasks/switch-off.md"
+NIGHT_SECONDS = 14 * 60
+BILLED_SECONDS = 11 * 60
+"""The longest time for which the pods of a silent cluster may be billed."""
 
 
 def repair(node: Node) -> None:
@@ -238,3 +245,65 @@ def test_etcd_is_stopped_for_three_minutes(node: Node, failing_open: Team, team:
         stopped = now()
         until(lambda: now() > stopped + 180)
         repair(node)
+
+
+@contextmanager
+def switched_off(node: Node) -> Iterator[None]:
+    """Follows the guide, but only drains quotaapi's own pods, so that the meter can't see the teams' pods end."""
+    ours = f"--pod-selector=app.kubernetes.io/name in ({','.join(COMPONENTS)})"
+    try:
+        node.shell(example(GUIDE, "switch-off"))
+        node.kubectl("drain", *WORKERS, ours, "--delete-emptydir-data", TIMEOUT)
+        for worker in WORKERS:
+            kill(node, worker)
+        yield
+    finally:
+        for worker in WORKERS:
+            boot(node, worker)
+        node.shell(example(GUIDE, "switch-on"))
+
+
+def replace_pods(team: Team, count: int) -> None:
+    """Deletes the pods of the team's Deployment, and waits until their replacements are running."""
+    team.node.kubectl("delete", team.namespace, "pods", "--all", TIMEOUT)
+
+    def running_after_a_retry() -> dict[str, int]:
+        # A change ends the backoff of a ReplicaSet that has been refused all night.
+        team.node.kubectl("annotate", team.namespace, "replicasets", "--all", "--overwrite", f"woken={now()}")
+        return running_services(team)
+
+    until(running_after_a_retry, {"work": count})
+
+
+@pytest.mark.timeout(2700)
+def test_all_workers_are_switched_off_for_a_night(node: Node, team: Team) -> None:
+    team.limit({"pods": "3"})
+    team.create_workload("Deployment", 3)
+    volume = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Ti"}}}
+    node.apply(team.manifest("v1", "PersistentVolumeClaim", "data", volume))
+    until(lambda: node.kubectl("get", team.namespace, "quotaclaims").count("Running"), 4)
+
+    def billed_seconds(metric: str, amount: str) -> float:
+        return team.spent(metric) / nanos_of(amount) * 3600
+
+    evening = now()
+    before = billed_seconds("pods", "3")
+    with switched_off(node):
+        time.sleep(NIGHT_SECONDS)
+    wait_until_whole(node)
+    until(lambda: bool(gaps_since(team, evening)))
+
+    silence = max(end - start for start, end in gaps_since(team, evening))
+    volume_lifetime = now() - evening
+    assert billed_seconds("requests.storage", "1Ti") >= volume_lifetime
+    billed = billed_seconds("pods", "3") - before
+    awake = now() - evening - silence
+    report(f"the pods were billed for {billed:.0f} s, with {silence:.0f} s of silence and {awake:.0f} s of heartbeats")
+    assert silence >= NIGHT_SECONDS
+    assert 9 * 60 <= billed <= awake + BILLED_SECONDS
+
+    replace_pods(team, 3)
+    until(team.used, {"pods": "3"})
+    _, *rows = node.shell(example(GUIDE, "running-since").replace("vision", team.name)).splitlines()
+    assert [parse_rfc3339(row.split()[1]).timestamp() > evening + NIGHT_SECONDS for row in rows] == [True] * 3
+    assert {budget["spec"]["maxUnavailable"] for budget in node.items("pdb", OURS)} == {1}

@@ -104,6 +104,13 @@ def test_tenants_cannot_evict_what_admission_needs_and_unready_pods_block_no_dra
         assert budget["unhealthyPodEvictionPolicy"] == "AlwaysAllow"
 
 
+def test_a_server_that_is_live_but_not_ready_is_not_restarted() -> None:
+    (container,) = rendered(EVERYTHING)[SERVERS]["spec"]["template"]["spec"]["containers"]
+
+    paths = [container[probe]["httpGet"]["path"] for probe in ("startupProbe", "livenessProbe", "readinessProbe")]
+    assert paths == ["/livez", "/livez", "/readyz"]
+
+
 def test_every_job_has_a_deadline_and_no_pod_gets_the_key_of_etcds_ca() -> None:
     objects = rendered(EVERYTHING)
 

@@ -32,6 +32,7 @@ from aiohttp import web
 from prometheus_client import CollectorRegistry, Metric
 from prometheus_client.registry import Collector
 
+from apis.meta import errors
 from apis.meta.api_group import ApiGroup
 from apis.meta.clock import utc_now
 from apis.meta.resource import Resource
@@ -116,6 +117,8 @@ class Implementation:
     * `slow_metrics` provides the metrics that take longer to compute. Its result is iterated in a thread.
     * `newest_time` returns the newest time that the group has stored, if any. It helps to set the clock at startup.
     * `routine_subresources` names the subresources whose successful updates are too frequent to log.
+    * `startup_check` returns the reason why the group can't be served yet, or an empty string. Until then, the
+      server is live but not ready, refuses requests for resources, and leaves out `slow_metrics`.
     """
 
     rests: Mapping[str, Rest]
@@ -128,6 +131,7 @@ class Implementation:
     slow_metrics: Callable[[], Iterable[Metric]] = tuple
     newest_time: Callable[[], datetime | None] = lambda: None
     routine_subresources: Sequence[str] = ("status",)
+    startup_check: Callable[[], str] = str
 
 
 async def build(
@@ -173,17 +177,12 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     """Returns the server's top-level request handler, which consists of the endpoints wrapped in the filter chain."""
     config = server.config
     access = server.serving.access
-    checks = {**access.checks, **server.sources.checks}
-    if cluster := server.serving.delegated:
-        # The clock waits for the watch cache, which has its own check.
-        loaded = server.storage.stack.reflector.filled
-        checks["kube-apiserver"] = lambda: cluster.health.check() or (cluster.clock.check() if loaded.is_set() else "")
-    if config.store_id_namespace:
-        checks["store"] = lambda: server.storage.store.id_check.fault
-    groups = health_checks(server.storage, server.etcd_health, checks, server.shutting_down)
+    startup_check = implementation.startup_check
+    groups = health_checks(server.storage, server.etcd_health, _checks(server, startup_check), server.shutting_down)
     health = Health(groups, lambda why: _log.warning("%s", why))
     collectors = _collectors(server, health)
-    pages = _pages(server.group, health, metrics.page(collectors, implementation.slow_metrics))
+    metrics_page = metrics.page(collectors, lambda: () if startup_check() else implementation.slow_metrics())
+    pages = _pages(server.group, health, metrics_page)
     request_metrics = RequestMetrics(server.group, (*health.paths, *pages))
     for collector in (request_metrics, *implementation.collectors):
         collectors.register(collector)
@@ -196,7 +195,33 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     )
     core_group = core.nothing if config.delegated else core.finder(access.authorizer)
     filters = _filters(server, implementation, health, request_metrics)
-    return build_handler_chain(filters, _with_settled_clock(dispatcher(api, pages, core_group), server))
+    endpoints = _once_started(dispatcher(api, pages, core_group), server, startup_check)
+    return build_handler_chain(filters, _with_settled_clock(endpoints, server))
+
+
+def _checks(server: Server, startup_check: Callable[[], str]) -> Mapping[str, Callable[[], str]]:
+    """Returns the readiness checks that depend on the server's configuration and API group, by name."""
+    checks = {**server.serving.access.checks, **server.sources.checks}
+    # The clock and the startup wait for the watch cache, which has its own check.
+    loaded = server.storage.stack.reflector.filled
+    if cluster := server.serving.delegated:
+        checks["kube-apiserver"] = lambda: cluster.health.check() or (cluster.clock.check() if loaded.is_set() else "")
+    if server.config.store_id_namespace:
+        checks["store"] = lambda: server.storage.store.id_check.fault
+    checks["startup"] = lambda: startup_check() if loaded.is_set() else ""
+    return checks
+
+
+def _once_started(inner: Handler, server: Server, startup_check: Callable[[], str]) -> Handler:
+    """Wraps a handler so that requests for resources get a 503 while `startup_check` fails."""
+
+    async def handle(exchange: Exchange) -> web.StreamResponse:
+        if exchange.info.resource and (reason := startup_check()):
+            cause = server.storage.stack.reflector.fault or server.etcd_health.check()
+            raise errors.service_unavailable(cause or reason, 1)
+        return await inner(exchange)
+
+    return handle
 
 
 def _with_settled_clock(inner: Handler, server: Server) -> Handler:

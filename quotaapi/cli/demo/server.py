@@ -25,7 +25,7 @@ from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.story_requests import METER_USER, StoryRequest
 from quotaapi.cli.temporary import configure
 from quotaapi.console.client.calls import path_of
-from quotaapi.controllers.manager import run_controllers
+from quotaapi.controllers.manager import run_controllers, start_serving
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Forbidden
 from quotaapi.quotaserver.config import QuotaConfig
@@ -62,7 +62,7 @@ async def serve_demo(
 
     async def post_start(server: QuotaServer, bound_port: int) -> None:
         admin = AdminAccess.of(config, bound_port)
-        await server.generic.storage.stack.reflector.filled.wait()
+        await start_serving(server)
         client = KubeClient.anonymous(admin.url, admin.ca, time.monotonic)
         users = {user: client.with_token(token) for user, token in tokens.items()}
         try:

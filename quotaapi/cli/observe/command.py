@@ -33,7 +33,7 @@ from quotaapi.console.plugin.suggest import read_suggestions
 from quotaapi.console.plugin.words import counted
 from quotaapi.console.readers.usage_reports import read_usage
 from quotaapi.console.text.display import time_words
-from quotaapi.controllers.manager import run_controllers
+from quotaapi.controllers.manager import run_controllers, start_serving
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.meter.service import MeterService
@@ -90,7 +90,7 @@ async def _observe(options: argparse.Namespace) -> None:
         config = temporary.configure(directory, options.secure_port, ())
 
         async def post_start(server: QuotaServer, port: int) -> None:
-            await server.generic.storage.stack.reflector.filled.wait()
+            await start_serving(server)
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(run_controllers(server))
                 tasks.create_task(_copy_namespaces(cluster, directory))

@@ -22,7 +22,7 @@ from quotaapi.apiserver.options.config_file import ConfigFileError
 from quotaapi.cli.log_format import set_up_logging
 from quotaapi.cli.serve.flags import parse
 from quotaapi.cli.serve.startup_message import announce, warn_if_empty
-from quotaapi.controllers.manager import run_controllers
+from quotaapi.controllers.manager import run_controllers, start_serving
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.server import QuotaServer, serve
@@ -74,8 +74,6 @@ async def _serve(config: QuotaConfig, clock: Callable[[], datetime]) -> None:
 
 async def _post_start(server: QuotaServer, port: int, *, new_store: bool) -> None:
     announce(server.config, port)
-    # Wait for the cache before starting the controllers. Their first resync also reads all of etcd, and doing
-    # both at once would delay the server's readiness.
     await server.generic.storage.stack.reflector.filled.wait()
     if new_store:
         _log.info("created a new store in %s", server.config.data_dir.resolve())
@@ -84,6 +82,7 @@ async def _post_start(server: QuotaServer, port: int, *, new_store: bool) -> Non
     # The modules and the watch cache are long-lived, so later garbage collections don't need to scan them.
     gc.collect(1)
     gc.freeze()
+    await start_serving(server)
     await run_controllers(server)
 
 

@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from itertools import chain
 from typing import IO, Final
 
 from apis.garden.storage_keys import PENDING_LIFETIMES, SELECTORS
@@ -11,6 +12,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TransactionError
 from quotaapi import __version__
 from quotaapi.cli.transfer.export_file import ExportWriter, Summary, read_records
+from quotaapi.controllers.metering.backdating import IMPORTED, SERVED
 from quotaapi.controllers.runtime import leader_election
 from storage.etcd import bulk_load
 from storage.etcd.compaction import postpone_compaction
@@ -72,7 +74,8 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
         raise bulk_load.CannotLoad("a server is using it. Stop all servers, and try again")
     # An interrupted load resumes by counting records, and another release might write them in another order.
     data_id = f"{summary.sha256} with {__version__}"
-    return await bulk_load.load(store, _in_import_order(read_records(file)), data_id)
+    records = chain(read_records(file), [Record(SERVED, 0, 0, IMPORTED)])
+    return await bulk_load.load(store, _in_import_order(records), data_id)
 
 
 def _in_import_order(records: Iterable[Record]) -> Iterator[Record]:

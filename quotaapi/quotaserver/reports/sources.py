@@ -7,6 +7,7 @@ from admission.quota.dependencies import Dependencies
 from admission.quota.model.view_cache import ViewCache
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
+from apis.meta.storage.transactor import Transactor
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
@@ -18,6 +19,7 @@ class ReportSources:
     """What reports can read. `reader` is the watch cache, and `backend` is etcd, which also has past days."""
 
     reader: Reader
+    transactor: Transactor
     backend: Backend
     namespaces: NamespaceSource
     metered: MeteredClusterReader

@@ -2,6 +2,7 @@
 
 import base64
 import uuid
+from contextlib import suppress
 
 import aiohttp
 
@@ -34,6 +35,13 @@ async def fill(etcd_url: str, count: int, *, like: str = "quota", padding: int =
 
 def _encoded(data: bytes) -> str:
     return base64.b64encode(data).decode()
+
+
+async def expire_leases(etcd_url: str) -> None:
+    """Revokes all leases, so that a test needn't wait for that of a killed leader."""
+    for lease in (await call(etcd_url, "lease/leases", {})).get("leases", ()):
+        with suppress(AssertionError):  # The lease may have just expired.
+            await call(etcd_url, "lease/revoke", {"ID": lease["ID"]})
 
 
 async def call(etcd_url: str, method: str, body: dict[str, object]) -> dict[str, list[dict[str, str]]]:

@@ -114,6 +114,7 @@ async def a_stored_registry(
     metered = MeteredClusterReader(stack.reader, resolver, namespaces, clock)
     sources = ReportSources(
         reader=stack.reader,
+        transactor=stack.transactor,
         backend=backend,
         namespaces=namespaces,
         metered=metered,

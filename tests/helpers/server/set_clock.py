@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import Sequence
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from unittest.mock import patch
@@ -63,8 +64,8 @@ def serve(path: str, ahead_seconds: str, _command: str, *arguments: str) -> int:
         now = datetime.fromisoformat(text) if text else datetime.now(UTC)
         return now + timedelta(seconds=int(ahead_seconds))
 
-    timeout = _CENTURY if Path(path).with_suffix(".meter").exists() else heartbeats.TIMEOUT
-    with patch.object(heartbeats, "TIMEOUT", timeout):
+    has_meter = Path(path).with_suffix(".meter").exists()
+    with patch.multiple(heartbeats, TIMEOUT=_CENTURY, STOP_AFTER=_CENTURY) if has_meter else nullcontext():
         return run(arguments, clock)
 
 

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
-from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from uuid import NAMESPACE_DNS, uuid4, uuid5
@@ -11,7 +11,7 @@ import aiohttp
 
 from apis.garden.v1beta1.reports.bill import MAX_PAGE_ROWS
 from tests.helpers.clients.api import Api, Object
-from tests.helpers.etcd.filling import call
+from tests.helpers.etcd.filling import expire_leases
 from tests.helpers.fakes.host_cluster import Cluster
 from tests.helpers.meter.spending_oracle import Amounts, amounts_of
 from tests.helpers.server.aggregated import Authorities, BehindCluster, kubeconfig
@@ -36,9 +36,7 @@ class TimedInstallation:
 
     async def restart(self, killed: Sequence[BehindCluster]) -> None:
         """Restarts killed servers. Revokes the leader's lease first, so that the test needn't wait for it to expire."""
-        for lease in (await call(self.etcd_url, "lease/leases", {})).get("leases", ()):
-            with suppress(AssertionError):  # The lease may have just expired.
-                await call(self.etcd_url, "lease/revoke", {"ID": lease["ID"]})
+        await expire_leases(self.etcd_url)
         await asyncio.gather(*(asyncio.to_thread(server.start) for server in killed))
 
 

@@ -23,6 +23,7 @@ from apis.garden.v1beta1.metering.claim_owners import (
 )
 from apis.garden.v1beta1.metering.meter_prices import MAX_LABEL_KEYS, MAX_PRICES
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS, MAX_LABELS, SPEC, STATUS
+from apis.garden.v1beta1.metering.silence import STOPPABLE_INDEX, stoppable_index
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.summary_cells import main_amounts
 from apis.garden.v1beta1.wire.quotaclaim import RawLineItem
@@ -54,10 +55,12 @@ EVICTION_INDEX: Final = "eviction"
 RUNNING: Final = "Running"
 PENDING: Final = "Pending"
 INACTIVE: Final = "Inactive"
+UNKNOWN: Final = "Unknown"
 STATE_DOC: Final = (
     f"The state of a metered object. `{RUNNING}` means that it is spending. `{PENDING}` means "
     "that it has reserved quota but is not spending, because it has not been stored or has not "
-    f"started yet. `{INACTIVE}` means that the pod has a scheduling gate, or was deleted on a lost node."
+    f"started yet. `{INACTIVE}` means that the pod has a scheduling gate, or was deleted on a lost node. "
+    f"`{UNKNOWN}` means that it is not spending, and that its cluster has been silent for ten minutes."
 )
 
 
@@ -285,6 +288,8 @@ _SELECTABLE = (
     "spec.shootRef.name",
 )
 
+STATE_COLUMN: Final = Column("State", lambda claim, _header: state_of(claim), description=STATE_DOC)
+
 QUOTA_CLAIM = Resource(
     GARDEN_V1BETA1,
     kind="QuotaClaim",
@@ -314,7 +319,7 @@ QUOTA_CLAIM = Resource(
             description="The amounts that count against quotas.",
         ),
         Column("Object", _object, priority=1, description="The object that the claim represents."),
-        Column("State", lambda claim, _header: state_of(claim), description=STATE_DOC),
+        STATE_COLUMN,
         Column(
             "Expires",
             _expires,
@@ -369,6 +374,7 @@ QUOTA_CLAIM = Resource(
         CLUSTER_INDEX: cluster_index,
         # An index with the name of a selectable field speeds up lists, here those of the meters.
         "spec.objectRef.cluster": lambda claim: (text_at(claim, "spec", "objectRef", "cluster"),),
+        STOPPABLE_INDEX: stoppable_index,
         EVICTION_INDEX: _eviction_index,
         EXPIRING: lambda claim: (EXPIRING,) if text_at(claim, "spec", "expirationTime") else (),
     },

@@ -260,7 +260,8 @@ _FIELDS: Final = {
     "forecast": _FORECAST,
     "gaps": ListOf(
         doc="The outages that overlap this bill, ordered by their start. During a gap, new objects are not billed, "
-        "and those that have ended still are. Absent if there are none.",
+        "and those that have ended still are. The pods of a silent cluster are only billed for the first ten minutes. "
+        "Absent if there are none.",
         items=_GAP,
     ),
 }

@@ -7,7 +7,7 @@ from apis.garden.v1beta1.common.amounts import PlainUnit, money_text
 from apis.garden.v1beta1.common.fields import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT, quota_reference
 from apis.garden.v1beta1.common.metric_names import COST, measured
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, CROSS_SECRET_BINDING
-from apis.garden.v1beta1.metering.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC
+from apis.garden.v1beta1.metering.quotaclaim import INACTIVE, PENDING, QUOTA_CLAIM, RUNNING, STATE_DOC, UNKNOWN
 from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quota import QUOTA
@@ -164,7 +164,7 @@ _OBJECT = Struct(
         "metadata": _METADATA,
         "createdBy": String(doc="The user who created the object. Absent for the claims of metered objects."),
         "binding": String(doc="The name of the binding that the object uses, if any."),
-        "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING)),
+        "state": String(doc=STATE_DOC, enum=(INACTIVE, PENDING, RUNNING, UNKNOWN)),
         "expirationTime": String(doc="The time at which the object expires and is deleted.", format=Format.DATE_TIME),
         "eviction": _field(QUOTA_CLAIM, "status", "eviction"),
         "objectRef": _field(QUOTA_CLAIM, "spec", "objectRef"),
@@ -175,7 +175,9 @@ _OBJECT = Struct(
 _AMOUNTS = {
     "used": decimal_amounts("The amounts that are in use, whether running or pending."),
     "running": decimal_amounts("The amounts that are running. These are being billed."),
-    "pending": decimal_amounts("The part of `used` that is waiting to run. It is not billed yet."),
+    "pending": decimal_amounts(
+        "The part of `used` that is waiting to run, or is in a silent cluster. It is not billed."
+    ),
     "count": Integer(doc="If objects are grouped: their number, including gated pods.", minimum=0),
     "runningCount": Integer(doc="The number of those objects that are running.", minimum=0),
     "pendingCount": Integer(doc="The number of those objects that are waiting to run.", minimum=0),

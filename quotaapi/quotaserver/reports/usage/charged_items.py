@@ -2,17 +2,18 @@
 
 from admission.plugins.created_by import CREATED_BY
 from admission.shoots.lifetimes import expiration_of
-from apis.garden.v1beta1.metering.quotaclaim import state_of
 from apis.garden.v1beta1.register import SHOOT
 from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_CREATOR, BY_OBJECT, BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.garden.v1beta1.reports.usagereport import revealed
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
+from quotaapi.quotaserver.claim_states import shown_state
+from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.workloads.names import within_namespace, workload_of
 
 
-def charged_item(obj: Object) -> Object:
+def charged_item(sources: ReportSources, obj: Object) -> Object:
     """Returns the field `object` of the row for a Shoot or a claim. `obj` must have its `kind` set."""
     if obj["kind"] == SHOOT.kind:
         expires = expiration_of(obj)
@@ -27,7 +28,7 @@ def charged_item(obj: Object) -> Object:
             "eviction": at(obj, "status", "eviction"),
             "objectRef": at(obj, "spec", "objectRef"),
             "shootRef": at(obj, "spec", "shootRef"),
-            "state": state_of(obj),
+            "state": shown_state(sources.transactor, obj, sources.dependencies.clock()),
         }
     fields["createdBy"] = text_at(obj, "metadata", "annotations", CREATED_BY)
     present = {name: value for name, value in fields.items() if value}

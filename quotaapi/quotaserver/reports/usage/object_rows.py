@@ -86,9 +86,9 @@ async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverag
         async for some in in_parts(records):
             for record in some:
                 obj = record.object()
-                if not selector.matches({name: _field(obj, name) for name in names}):
+                if not selector.matches({name: _field(sources, obj, name) for name in names}):
                     continue
-                item = charged_item(obj)
+                item = charged_item(sources, obj)
                 if is_within(item, query.within):
                     yield item, _amounts(item, record)
         await asyncio.sleep(0)
@@ -115,7 +115,7 @@ async def _alike_in_clusters(sources: ReportSources, coverage: Coverage) -> _Obj
                     charge = tuple((record.header.charge or {}).items())
                     alike[clusters.get(record.key, record.key), charge].append(record)
         for records in alike.values():
-            item = charged_item(records[0].object())
+            item = charged_item(sources, records[0].object())
             yield item, _amounts(item, records[0], len(records))
             await asyncio.sleep(0)
 
@@ -139,12 +139,12 @@ def _expiring_keys(sources: ReportSources, plurals: Sequence[str]) -> set[str]:
     return {record.key for plural in plurals for record in sources.reader.by_index(plural, EXPIRING, EXPIRING)}
 
 
-def _field(obj: Object, name: str) -> str:
+def _field(sources: ReportSources, obj: Object, name: str) -> str:
     """Returns a field of an object's row. Reading it from the stored object is cheaper than building the row."""
     if name == "eviction.quota":
         return evicting_quota(obj)
     if name == "expirationTime":
-        return text_at(charged_item(obj), name)
+        return text_at(charged_item(sources, obj), name)
     return text_at(obj["spec"] if "Ref." in name else obj, *name.split("."))
 
 

@@ -1,0 +1,112 @@
+"""Stops the spending of a cluster's pods and ResourceClaims ten minutes after its last heartbeat.
+
+The hub can't tell a cluster that is switched off from one that is cut off, and would rather bill too little than spend
+a team's budget on nothing. It only clears `status.running`. So the claims still count against limits, and the meter
+needs no special case: it finds a claim that differs from its object, and corrects it.
+
+Tenants must not be able to get their pods for free. They can delay their namespace's claims, so any heartbeat counts,
+whatever it says. They can silence a Shoot's meter, so Shoots are left out.
+
+The silence may also be the hub's fault. So after trouble with etcd, the meters first get time to reconnect. A new
+leader waits too, because it doesn't know what came before.
+
+If no server was running when a cluster's time was up, `backdating` applies the rule instead.
+"""
+
+import logging
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime, timedelta
+from functools import partial
+from typing import Final
+
+from admission.enforcement.heartbeats import Heartbeat, Sender
+from apis.garden.storage_keys import heartbeats_prefix
+from apis.garden.v1beta1.metering.heartbeat import TIMEOUT_SECONDS
+from apis.garden.v1beta1.metering.silence import STOP_AFTER, STOPPABLE_INDEX
+from apis.garden.v1beta1.register import QUOTA_CLAIM
+from apis.meta.storage.record import Record
+from apis.meta.values import Object
+from quotaapi.apiserver.registry.store import Store
+from quotaapi.controllers.runtime.context import ControllerContext, controller_user
+from quotaapi.controllers.runtime.controller import ALL, Controller, for_each
+from quotaapi.kube.controller_loop import Again
+
+_log = logging.getLogger(__name__)
+
+_USER: Final = controller_user("silent-clusters")
+_ROUND_SECONDS: Final = 1.0
+_TIME_TO_RECONNECT: Final = timedelta(seconds=TIMEOUT_SECONDS)
+
+
+def silent_clusters(context: ControllerContext, has_etcd_trouble: Callable[[], bool]) -> Controller:
+    """Returns the controller. `has_etcd_trouble` says whether etcd may be the reason for missing heartbeats."""
+    rounds = _Rounds(context, has_etcd_trouble)
+    return Controller("silent-clusters", rounds.reconcile, keys=rounds.begin_term, longest_retry_seconds=_ROUND_SECONDS)
+
+
+class _Rounds:
+    def __init__(self, context: ControllerContext, has_etcd_trouble: Callable[[], bool]) -> None:
+        self._context = context
+        self._has_etcd_trouble = has_etcd_trouble
+        self._listening_since = context.clock()
+        self._stopped: dict[Sender, datetime] = {}
+        """The recent stops. A meter that can write claims but no heartbeats undoes each one, so they must be rare."""
+
+    async def begin_term(self) -> Iterable[str]:
+        self._listening_since = self._context.clock()
+        return (ALL,)
+
+    async def reconcile(self, _key: str) -> Again:
+        now = self._context.clock()
+        if self._has_etcd_trouble():
+            self._listening_since = now
+        if now - self._listening_since >= _TIME_TO_RECONNECT:
+            self._stopped = {sender: time for sender, time in self._stopped.items() if now - time < STOP_AFTER}
+            due = [last for last in due_by(self._context, now) if last.sender not in self._stopped]
+            await for_each(due, self._stop, workers=1)
+        return _ROUND_SECONDS
+
+    async def _stop(self, last: Heartbeat) -> None:
+        await stop_spending(self._context, last)
+        self._stopped[last.sender] = self._context.clock()
+
+
+def due_by(context: ControllerContext, time: datetime) -> list[Heartbeat]:
+    """Returns the last heartbeats of the senders that have claims to stop by this time, oldest first."""
+    heartbeats = map(Heartbeat.of_record, context.cached(heartbeats_prefix()))
+    due = (last for last in heartbeats if last.spending_ends <= time and _running(context, last.sender, limit=1))
+    return sorted(due, key=lambda last: last.heard)
+
+
+async def stop_spending(context: ControllerContext, last: Heartbeat) -> None:
+    """Stops the claims of a heartbeat's sender, unless it is heard again. Raises StatusError and storage errors."""
+    sender = last.sender
+    # A webhook's pods may be switched off too, or be waiting for this server. So no admission plugin is asked.
+    options = replace(context.stores[QUOTA_CLAIM.plural].options, mutate=_admit, validate=_admit)
+    unchecked = replace(context, stores={QUOTA_CLAIM.plural: Store(options)})
+
+    async def stop(claim: Record) -> None:
+        stored = await context.get(sender.key)
+        if stored and Heartbeat.of_record(stored).heard == last.heard:
+            await unchecked.patch(_USER, claim.key, partial(_stopped, claim), "status")
+
+    # If this replica's cache lags, every cluster looks silent.
+    newest = await context.reader.get(sender.key)
+    if newest and Heartbeat.of_record(newest).heard == last.heard and (claims := _running(context, sender)):
+        await for_each(claims, stop)
+        _log.info("%s in %s stopped spending: no heartbeat since %s", sender.meter, sender.cluster, last.heard)
+
+
+def _running(context: ControllerContext, sender: Sender, limit: int = 0) -> Sequence[Record]:
+    return context.reader.by_index(QUOTA_CLAIM.plural, STOPPABLE_INDEX, f"{sender.meter}/{sender.cluster}", limit=limit)
+
+
+def _stopped(seen: Record, claim: Object) -> Object:
+    if claim["metadata"]["resourceVersion"] != str(seen.resource_version):
+        return claim  # The meter may be back.
+    return {**claim, "status": {**claim["status"], "running": {}}}
+
+
+async def _admit(_attributes: object) -> None:
+    return None
