@@ -144,10 +144,10 @@ async def test_an_uncounted_pod_leaves_one_gap_despite_a_restart(scene: Scene, f
 async def test_a_broken_meter_leaves_a_gap_in_the_namespaces_that_it_selects(scene: Scene, fake) -> None:
     list_objects = fake._list
 
-    def refuse_pods(selection: Key) -> object:
+    def refuse_pods(selection: Key, fields: object) -> object:
         if selection.plural == "pods":
             raise Failure(403, "Forbidden", "the meter's role is gone")
-        return list_objects(selection)
+        return list_objects(selection, fields)
 
     with patch.object(fake, "_list", refuse_pods):
         scene.meter.kill9()
