@@ -107,7 +107,7 @@ async def _create_api_service(client: KubeClient, location: ServiceLocation, own
         reason = text_at(find_condition(at(found, "status"), "Available"), "message")
         raise RegistrationFailed(
             f"kube-apiserver can't reach the servers, so the APIService was deleted again: {reason}. "
-            "Check your firewall (see docs/reference/platforms.md), and run `helm upgrade`"
+            "Check the Helm value `clients` and your firewall (see docs/reference/platforms.md), and run `helm upgrade`"
         )
 
 
