@@ -23,6 +23,7 @@ from quotaapi.console.web.sign_in import MAX_TOKEN_LENGTH, TokenLogin
 from quotaapi.console.web.visitors import LocalLogin, Login, ProxyLogin
 from quotaapi.console.web.watched_reads import MAX_READS, WatchedReads
 from quotaapi.https.connection import ServerConnection, mark_authenticated
+from quotaapi.https.listener import WebHandler
 from quotaapi.https.unauthenticated import UnauthenticatedConnections
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.client_config import CONNECTIONS
@@ -30,6 +31,8 @@ from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 
 _MEMBER_CHECK_SECONDS: Final = 5.0
+
+_MAX_PATH_SEGMENTS: Final = 32
 
 
 async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
@@ -72,10 +75,12 @@ async def serving_ui(login: Login, listener: socket.socket, *, notice: str = "")
         runner = web.AppRunner(app, handler_cancellation=True, shutdown_timeout=1)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
+        server = cast("web.Server", runner.server)
+        server.request_handler = partial(_refuse_deep_paths, server.request_handler)
         loop = asyncio.get_running_loop()
         connection = partial(
             ServerConnection,
-            cast("web.Server", runner.server),
+            server,
             UnauthenticatedConnections(),
             loop=loop,
             access_log=None,  # An access log would contain the token.
@@ -85,6 +90,13 @@ async def serving_ui(login: Login, listener: socket.socket, *, notice: str = "")
         )
         stack.callback((await loop.create_server(connection, sock=listener)).close)
         yield
+
+
+async def _refuse_deep_paths(route: WebHandler, request: web.BaseRequest) -> web.StreamResponse:
+    """Keeps deep paths from aiohttp's router, which tries every prefix, and would take 15 ms for the deepest one."""
+    if request.path.count("/") > _MAX_PATH_SEGMENTS:
+        raise web.HTTPNotFound
+    return await route(request)
 
 
 async def _mark_if_authenticated(request: web.Request, response: web.StreamResponse) -> None:

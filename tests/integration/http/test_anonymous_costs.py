@@ -116,6 +116,12 @@ async def test_many_cookies_are_cheap_for_the_web_ui(ui, session) -> None:
     assert await cpu_seconds(session, "GET", f"{ui}/", headers={"Cookie": "a;" * 15_000}) < MAX_FACTOR * plain
 
 
+async def test_a_deep_path_is_cheap_for_the_web_ui(ui, session) -> None:
+    plain = await cpu_seconds(session, "GET", f"{ui}/healthz?" + "/a" * 4000)
+
+    assert await cpu_seconds(session, "GET", ui + "/a" * 4000) < MAX_FACTOR * plain
+
+
 @pytest.mark.parametrize(("name", "status"), [("ui.css", 200), ("a" * 300, 404), ("..%2Fhome.py", 404)])
 async def test_the_web_ui_serves_only_its_static_files(ui, session, name: str, status: int) -> None:
     async with session.get(URL(f"{ui}/static/{name}", encoded=True)) as response:
