@@ -2,30 +2,39 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from itertools import chain
 
 from prometheus_client import Metric
 
 from admission.plugins.gardener.omitted_quotas import is_total, omissions
+from admission.quota.ledgers.spending_ledgers import total_spending
+from admission.quota.model.budget_status import budget_status
 from admission.quota.model.charge_targets import usage_name
-from admission.quota.model.views import BindingView, binding_view, quota_view
-from apis.garden.storage_keys import resource_prefix, split_object_key
-from apis.garden.v1beta1.common.fields import NO_LIMITS, Action, action_of, enforced_condition
+from admission.quota.model.spending import millis_of
+from admission.quota.model.views import BindingView, QuotaView, binding_view, quota_view
+from apis.garden.storage_keys import IDLE_SPENDING, resource_prefix, split_object_key
+from apis.garden.v1beta1.common.fields import NO_LIMITS, Action, action_of, enforced_condition, quota_of
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.quotaclaim import EVICTION_INDEX
 from apis.garden.v1beta1.quotas.budget import period_of
 from apis.garden.v1beta1.quotas.budget_use import uses_at
 from apis.garden.v1beta1.quotas.quota import ready_condition, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, GRANTED
 from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE
 from apis.meta import metrics
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS, nanos_of
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from storage.interface import Reader
 
 _ByQuota = Mapping[tuple[str, str], Sequence[Record]]
+
+_DECISION_AGE = timedelta(hours=1)
+"""How long a decision is reported. It outlasts a restart of Prometheus, and ends before Alertmanager repeats it."""
 
 _LABELS = ("quota_namespace", "quota", "workload_namespace", "metric")
 _USED = metrics.sampled(
@@ -63,9 +72,14 @@ _WARN_RATIO = metrics.sampled(
 )
 _INFO = metrics.sampled(
     "quotaapi_quota_info",
-    "Always 1, for each quota. The `contact` label is the quota's `spec.contact`, or empty if "
-    "that contains unprintable characters.",
-    ("quota_namespace", "quota", "contact"),
+    "Always 1, for each quota. The labels `contact` and `notify` are those fields of the quota's spec, or empty "
+    "if they contain unprintable characters.",
+    ("quota_namespace", "quota", "contact", "notify"),
+)
+_DECIDED = metrics.sampled(
+    "quotaapi_quota_request_decision_timestamp_seconds",
+    "Time at which one of a namespace's QuotaRequests was last `Granted` or `Denied`. Omitted after an hour.",
+    ("quota_namespace", "quota", "workload_namespace", "phase"),
 )
 _PENDING = metrics.sampled(
     "quotaapi_quota_pending_requests",
@@ -109,16 +123,35 @@ def quota_metrics(reader: Reader, max_quotas: int, clock: Callable[[], datetime]
     these quotas are sorted by namespace and name, and only the first `max_quotas` report their usage.
     """
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
-    usages = reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ()
+    usages = [*(reader.cached(IDLE_SPENDING) or ()), *(reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ())]
     bindings = [reader.cached(resource_prefix(plural)) or () for plural in BINDING_PLURALS.values()]
     names = [split_object_key(record.key)[1:] for record in quotas]
     requests = {name: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", "/".join(name)) for name in names}
     evictions = {name: reader.by_index(QUOTA_CLAIM.plural, EVICTION_INDEX, "/".join(name)) for name in names}
     return chain(
-        _families(quotas, usages, max_quotas, clock()),
+        _families(quotas, usages, bindings, max_quotas, clock()),
         _omitting(quotas, bindings),
         _pending(requests, evictions),
+        _decisions(reader.cached(resource_prefix(QUOTA_REQUEST.plural)) or (), requests, clock()),
     )
+
+
+def _decisions(requests: Sequence[Record], pending: _ByQuota, now: datetime) -> Iterator[Metric]:
+    undecided = {record.key for record in chain(*pending.values())}
+    latest: dict[tuple[str, ...], float] = {}
+    for request in (record.object() for record in requests if record.key not in undecided):
+        status = dict_at(request, "status")
+        if status.get("phase") in (GRANTED, DENIED) and "decisionTime" in status:
+            decided = parse_rfc3339(status["decisionTime"])
+            if now - decided < _DECISION_AGE:
+                labels = (*quota_of(request), request["metadata"]["namespace"], status["phase"])
+                latest[labels] = max(latest.get(labels, 0), decided.timestamp())
+    yield _DECIDED.by(latest)
+
+
+def _address(quota: Object, field: str) -> str:
+    text = text_at(quota, "spec", field)
+    return text if text.isprintable() else ""
 
 
 def _pending(requests: _ByQuota, evictions: _ByQuota) -> Iterator[Metric]:
@@ -142,7 +175,13 @@ def _omitting(quotas: Sequence[Record], bindings: Sequence[Sequence[Record]]) ->
     yield _OMITTING.by(dict(counts.items()))
 
 
-def _families(quotas: Sequence[Record], usages: Sequence[Record], max_quotas: int, now: datetime) -> Iterator[Metric]:
+def _families(
+    quotas: Sequence[Record],
+    usages: Sequence[Record],
+    bindings: Sequence[Sequence[Record]],
+    max_quotas: int,
+    now: datetime,
+) -> Iterator[Metric]:
     statuses: dict[tuple[str, str, str], Object] = {}
     ratios = {}
     ready = {}
@@ -153,8 +192,7 @@ def _families(quotas: Sequence[Record], usages: Sequence[Record], max_quotas: in
     for record in quotas:
         obj = record.object()
         quota = obj["metadata"]["namespace"], obj["metadata"]["name"]
-        contact = obj["spec"].get("contact", "")
-        infos[*quota, contact if contact.isprintable() else ""] = 1
+        infos[*quota, _address(obj, "contact"), _address(obj, "notify")] = 1
         ratios[quota] = obj["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT) / 100
         if "budget" in obj["spec"] and (bounds := period_of(obj, "spec").bounds(now)):
             periods[quota] = (bounds[1] - bounds[0]).total_seconds()
@@ -164,14 +202,11 @@ def _families(quotas: Sequence[Record], usages: Sequence[Record], max_quotas: in
             if condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:
                 enforced[quota] = int(condition.get("status") == "True")
         if obj["spec"].get("scope") == Scope.PROJECT:
-            per_namespace.append(quota)
+            per_namespace.append(record)
         else:
             statuses[*quota, ""] = obj.get("status") or {}
-    reported = {usage_name(*quota): quota for quota in per_namespace[:max_quotas]}
-    for record in usages:
-        if (name := record.key.rpartition("/")[2]) in reported:
-            obj = record.object()
-            statuses[*reported[name], obj["metadata"]["namespace"]] = obj.get("status") or {}
+    reported = [quota_view(record.key, record.object()) for record in per_namespace[:max_quotas]]
+    statuses.update(_namespace_statuses(reported, usages, bindings, now))
     for declared, field in ((_USED, "used"), (_HARD, "hard")):
         yield declared.by(
             {
@@ -187,6 +222,32 @@ def _families(quotas: Sequence[Record], usages: Sequence[Record], max_quotas: in
     yield _READY.by(ready)
     yield _ENFORCED.by(enforced)
     yield _LEFT_OUT.of(len(per_namespace) - len(reported))
+
+
+def _namespace_statuses(
+    quotas: Sequence[QuotaView], usages: Sequence[Record], bindings: Sequence[Sequence[Record]], now: datetime
+) -> Iterator[tuple[tuple[str, str, str], Object]]:
+    """Yields the labels and the status of each namespace under some quotas of scope `project`.
+
+    `usages` has QuotaUsages and idle spending records. A namespace that uses nothing has only the latter, but its
+    budget may still be spent.
+    """
+    by_name = {usage_name(quota.namespace, quota.name): quota for quota in quotas}
+    # An idle record is retired when a selector stops matching, but it outlives a binding.
+    bound = {
+        (split_object_key(record.key)[1], key) for record in chain(*bindings) for key in binding_view(record).quota_keys
+    }
+    for record in usages:
+        _, namespace, name = record.key.rsplit("/", 2)
+        if (quota := by_name.get(name)) is None:
+            continue
+        labels = quota.namespace, quota.name, namespace
+        if not record.key.startswith(IDLE_SPENDING):
+            yield labels, record.object().get("status") or {}
+        elif quota.budget and (quota.selects or (namespace, quota.key) in bound):
+            spending = total_spending(record.header, quota.uid, millis_of(now))
+            current = spending.advanced(millis_of(now)).for_quota(quota.uid)
+            yield labels, {"budget": budget_status(quota.budget, current, quota.warn_at)}
 
 
 def _budgets(statuses: Mapping[tuple[str, str, str], Object], now: datetime) -> Iterator[Metric]:

@@ -1,4 +1,4 @@
-# An Alertmanager configuration that sends each quota's alerts to its contact. Replace example.com, and merge this file
+# An Alertmanager configuration that sends each quota's alerts to its `contact` or `notify`. Replace example.com, and merge this file
 # into your own configuration. For details, see docs/tasks/monitoring.md, "Notifications".
 global:
   smtp_smarthost: smtp.example.com:587
@@ -13,27 +13,27 @@ route:
     matchers:
     - alertname =~ "QuotaNotEnforced|QuotaNotReady"
     continue: true
-  # Anyone who can edit a quota can set its contact to any text. These patterns match the whole text, and are the only
+  # Anyone who can edit a quota can set these fields to any text. These patterns match the whole text, and are the only
   # thing that stops that person from sending messages to strangers, so keep them narrow.
   - receiver: quota-mail
     matchers:
     - alertname =~ "Quota[A-Z].*"
-    - contact =~ "[A-Za-z0-9_+-]+([.][A-Za-z0-9_+-]+)*@example[.]com"
-    group_by: [contact, quota_namespace, quota]
+    - recipient =~ "[A-Za-z0-9_+-]+([.][A-Za-z0-9_+-]+)*@example[.]com"
+    group_by: [recipient, quota_namespace, quota]
     repeat_interval: 24h
   - receiver: quota-chat
     matchers:
     - alertname =~ "Quota[A-Z].*"
-    - contact =~ "#quota-[a-z0-9_-]+"
-    group_by: [contact, quota_namespace, quota]
+    - recipient =~ "#quota-[a-z0-9_-]+"
+    group_by: [recipient, quota_namespace, quota]
     repeat_interval: 24h
 
 receivers:
-# Replace this with your own default receiver. It gets the alerts of quotas whose contact is missing or doesn't match.
+# Replace this with your own default receiver. It gets the alerts whose recipient is missing or doesn't match.
 - name: operators
 - name: quota-mail
   email_configs:
-  - to: '{{ .GroupLabels.contact }}'
+  - to: '{{ .GroupLabels.recipient }}'
     headers:
       Subject: &title 'Quota {{ .GroupLabels.quota_namespace }}/{{ .GroupLabels.quota }} needs your attention'
     # The default HTML links to Alertmanager, which shows the alerts of all teams.
@@ -43,7 +43,7 @@ receivers:
       {{ end }}
 - name: quota-chat
   slack_configs:
-  - channel: '{{ .GroupLabels.contact }}'
+  - channel: '{{ .GroupLabels.recipient }}'
     http_config:
       authorization:
         credentials_file: /etc/alertmanager/secrets/slack/token

@@ -3,9 +3,14 @@ groups:
 - name: quotaapi-quotas
   rules:
   - record: quota:quotaapi_quota_info:max
-    # Adds the label `contact` to alerts, which alertmanager.yaml uses for routing. If replicas report different contacts,
-    # `topk` keeps only one, because duplicates would make the rules fail for all quotas.
-    expr: topk by (quota_namespace, quota) (1, max by (quota_namespace, quota, contact) (quotaapi_quota_info))
+    # If replicas report different addresses, `topk` keeps only one, because duplicates would make the rules fail for all quotas.
+    expr: topk by (quota_namespace, quota) (1, max by (quota_namespace, quota, contact, notify) (quotaapi_quota_info))
+  # The next two rules give alerts the label `recipient`, which alertmanager.yaml uses for routing.
+  - record: quota:quotaapi_quota_contact:info
+    expr: label_replace(quota:quotaapi_quota_info:max, "recipient", "$1", "contact", "(.+)")
+  - record: quota:quotaapi_quota_team:info
+    # Without `notify`, the contact remains the recipient.
+    expr: label_replace(quota:quotaapi_quota_contact:info, "recipient", "$1", "notify", "(.+)")
   - alert: QuotaNearLimit
     # Fires at the quota's warnAtPercent, like its NearLimit condition.
     expr: |
@@ -13,7 +18,7 @@ groups:
         max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_used / quotaapi_quota_hard)
           >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
           < 1
-      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     for: 10m
     labels:
       severity: info
@@ -25,7 +30,7 @@ groups:
     expr: |
       (
         max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_used / quotaapi_quota_hard) >= 1
-      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     for: 10m
     labels:
       severity: warning
@@ -39,7 +44,7 @@ groups:
         max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard)
           >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_warn_ratio)
           < 1
-      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     for: 10m
     labels:
       severity: info
@@ -56,7 +61,7 @@ groups:
         unless
         max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_budget_runs_out_timestamp_seconds) - time()
           >= on (quota_namespace, quota) group_left () max by (quota_namespace, quota) (quotaapi_quota_budget_period_seconds) / 10
-      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     for: 10m
     labels:
       severity: warning
@@ -68,7 +73,7 @@ groups:
     expr: |
       (
         max by (quota_namespace, quota, workload_namespace, metric) (quotaapi_quota_budget_spent / quotaapi_quota_budget_hard) >= 1
-      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     for: 10m
     labels:
       severity: warning
@@ -80,17 +85,29 @@ groups:
     # It has no `for`, because the grace period may be as short as five minutes.
     expr: |
       max by (quota_namespace, quota, workload_namespace) (quotaapi_quota_pending_evictions)
-        * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+        * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     labels:
       severity: critical
     annotations:
       summary: >-
         The budget of quota {{ $labels.quota_namespace }}/{{ $labels.quota }} is spent. Pods that will be evicted in
         namespace {{ $labels.workload_namespace }}: {{ $value }}. `kubectl quota -n {{ $labels.workload_namespace }}` shows which, and when.
+  - alert: QuotaRequestDecided
+    # The time becomes a label, so that each decision is a new alert, even while the previous one is still firing.
+    expr: |
+      count_values without () ("decision_time",
+        max by (quota_namespace, quota, workload_namespace, phase) (quotaapi_quota_request_decision_timestamp_seconds)
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info{notify!=""}
+    labels:
+      severity: info
+    annotations:
+      summary: >-
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, namespace {{ $labels.workload_namespace }}:
+        a quota request was {{ $labels.phase | toLower }}. For details, run `kubectl quota requests -n {{ $labels.workload_namespace }}`.
   - alert: QuotaRequestWaiting
     expr: |
       max by (quota_namespace, quota, workload_namespace) (quotaapi_quota_pending_requests)
-        * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+        * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_contact:info
     for: 10m
     labels:
       severity: info
@@ -110,7 +127,7 @@ groups:
   - alert: QuotaNotReady
     expr: |
       (max by (quota_namespace, quota) (quotaapi_quota_ready) == 0)
-        * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+        * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_contact:info
     for: 10m
     labels:
       severity: warning
@@ -123,7 +140,7 @@ groups:
       (
         max by (quota_namespace, quota) (quotaapi_quota_enforced) == 0
         unless max by (quota_namespace, quota) (quotaapi_quota_ready) == 0
-      ) * on (quota_namespace, quota) group_left (contact) quota:quotaapi_quota_info:max
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_contact:info
     for: 10m
     labels:
       severity: warning

@@ -140,12 +140,31 @@ tests:
   - eval_time: 20m
     alertname: QuotaRequestWaiting
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, workload_namespace: ci, contact: ada@example.com}
+    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, workload_namespace: ci, recipient: ada@example.com}
       exp_annotations:
         summary: 'Quota platform/blue, namespace ci: quota requests waiting for approval: 2. To list them, run `kubectl quota requests -n platform`.'
   - eval_time: 35m
     alertname: QuotaRequestWaiting
     exp_alerts: []
+
+- name: two requests are granted in a row, and only a quota with `notify` announces that
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_quota_request_decision_timestamp_seconds{quota_namespace="platform", quota="blue", workload_namespace="ci", phase="Granted"}'
+    values: '60x4 300x4'
+  - series: 'quotaapi_quota_request_decision_timestamp_seconds{quota_namespace="platform", quota="red", workload_namespace="ci", phase="Granted"}'
+    values: '60x9'
+  - series: 'quotaapi_quota_info{quota_namespace="platform", quota="blue", contact="ada@example.com", notify="blue@example.com"}'
+    values: '1x9'
+  - series: 'quotaapi_quota_info{quota_namespace="platform", quota="red", contact="ada@example.com"}'
+    values: '1x9'
+  alert_rule_test:
+  - eval_time: 7m
+    alertname: QuotaRequestDecided
+    exp_alerts:
+    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, workload_namespace: ci, phase: Granted, decision_time: "300", recipient: blue@example.com}
+      exp_annotations:
+        summary: 'Quota platform/blue, namespace ci: a quota request was granted. For details, run `kubectl quota requests -n ci`.'
 
 - name: one selector is applied within minutes, and another is not
   interval: 1m
@@ -162,7 +181,7 @@ tests:
   - eval_time: 13m
     alertname: QuotaNotReady
     exp_alerts:
-    - exp_labels: {severity: warning, contact: ada@example.com, quota_namespace: platform, quota: stuck}
+    - exp_labels: {severity: warning, recipient: ada@example.com, quota_namespace: platform, quota: stuck}
       exp_annotations:
         summary: Quota platform/stuck does not count all namespaces that it selects. See its Ready condition for the reason.
 
@@ -183,7 +202,7 @@ tests:
   - eval_time: 13m
     alertname: QuotaNotEnforced
     exp_alerts:
-    - exp_labels: {severity: warning, contact: ada@example.com, quota_namespace: platform, quota: blue}
+    - exp_labels: {severity: warning, recipient: ada@example.com, quota_namespace: platform, quota: blue}
       exp_annotations:
         summary: Quota platform/blue is not being enforced. See its Enforced condition for the reason and the fix.
 
@@ -605,7 +624,7 @@ tests:
   - eval_time: 2m
     alertname: QuotaEvictionScheduled
     exp_alerts:
-    - exp_labels: {severity: critical, quota_namespace: platform, quota: vision, workload_namespace: lab, contact: "#quota-vision"}
+    - exp_labels: {severity: critical, quota_namespace: platform, quota: vision, workload_namespace: lab, recipient: "#quota-vision"}
       exp_annotations:
         summary: >-
           The budget of quota platform/vision is spent. Pods that will be evicted in

@@ -11,7 +11,7 @@ from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import own_namespace
+from apis.meta.unstructured import own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.fullness import Fullness, of_namespace
@@ -138,6 +138,7 @@ def _print_facts(
         "When spent": _eviction_words(quota),
         "Enforced": f"{enforced['status']}: {enforced['message']}" if enforced else "",
         "Contact": spec.get("contact", ""),
+        "Notify": text_at(spec, "notify"),
     }
     view.fields([(name, text) for name, text in fields.items() if text])
     view.line("")

@@ -1,4 +1,4 @@
-"""With the shipped rules and route, a real Prometheus and Alertmanager tell each quota's contact, and nobody else."""
+"""With the shipped rules and route, a real Prometheus and Alertmanager tell the right people, and nobody else."""
 
 import asyncio
 import email
@@ -127,8 +127,8 @@ def gpus(team: str, count: int) -> Object:
     return a_claim(metrics={GPU: str(count)}, namespace=team, binding=None)
 
 
-async def spend_80_percent(api: Api, team: str) -> None:
-    """Lets a GPU run for a moment, and then sets a budget of which 80 % are spent."""
+async def spend(api: Api, team: str, percent: float) -> None:
+    """Lets a GPU run for a moment, and then sets a budget of which that percentage is spent."""
 
     async def spent() -> int:
         # A budget's status is rounded, and a bill is not.
@@ -142,7 +142,7 @@ async def spend_80_percent(api: Api, team: str) -> None:
     await api.have(gpus(team, 4))
     await until(has_spent)
     await api.delete("QuotaClaim", team, "claim")
-    budget = {"metrics": {GPU: text_of(await spent() * 1245 // 1000, "DecimalSI")}}
+    budget = {"metrics": {GPU: text_of(int(await spent() * 100 / percent), "DecimalSI")}}
     answer = await api.patch("Quota", "garden-trial", team, {"spec": {"budget": budget}})
     assert answer.status == 200, answer
 
@@ -150,7 +150,11 @@ async def spend_80_percent(api: Api, team: str) -> None:
 async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
     inbox = Inbox()
     budget = {"metrics": {GPU: "1000"}, "period": "Once"}
-    hostile = {f"hostile-{number}": contact for number, contact in enumerate(HOSTILE)}
+    hostile = {
+        f"hostile-{field}-{number}": {field: text}
+        for field in ("contact", "notify")
+        for number, text in enumerate(HOSTILE)
+    }
     async with AsyncExitStack() as ending:
         server = ending.enter_context(ServerProcess(tmp_path / "data"))
         api = Api(await ending.enter_async_context(server.client()))
@@ -158,12 +162,12 @@ async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
             a_team("vision", "vision@example.com", budget=budget),
             a_team("idle", "idle@example.com", budget=budget),
             a_team("speech", "#quota-speech"),
-            a_team("unmetered", "unmetered@example.com", metrics={"pods": "1"}),
-            *(a_team(name, contact) for name, contact in hostile.items()),
+            a_team("unmetered", "unmetered@example.com", notify="idle@example.com", metrics={"pods": "1"}),
+            *(a_team(name, **({"contact": "Ada"} | fields)) for name, fields in hostile.items()),
         )
         await api.have(gpus("idle", 1), gpus("speech", 8), *(gpus(name, 8) for name in hostile))
         await api.have(a_request(namespace="speech", quota="speech", metrics={GPU: "2"}))
-        await spend_80_percent(api, "vision")
+        await spend(api, "vision", 80.3)
         await until(lambda: api.has_settled("namespaces/garden-trial/quotas/vision"))
         port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
         ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=impatient_rules(), alertmanager=port))
@@ -183,3 +187,41 @@ async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
     spent = rf"Quota garden-trial/vision: 8\d(\.\d+)?% of the budget for {GPU} is spent\."
     assert re.fullmatch(rf"(\s*{spent})+\s*", inbox.texts["vision@example.com"])
     assert set(re.findall(r"garden-trial/(\w+)", inbox.texts["#quota-speech"])) == {"speech"}
+
+
+async def test_the_approver_hears_of_requests_and_the_team_of_decisions_and_its_budget(tmp_path: Path) -> None:
+    inbox = Inbox()
+    approver = "ada@example.com"
+    team = "vision@example.com"
+
+    async def hears(address: str, words: str) -> None:
+        async def has_arrived() -> bool:
+            return words in inbox.texts.get(address, "")
+
+        await until(has_arrived, seconds=120)
+
+    async with AsyncExitStack() as ending:
+        server = ending.enter_context(ServerProcess(tmp_path / "data"))
+        api = Api(await ending.enter_async_context(server.client()))
+        budget = {"metrics": {GPU: "1000"}, "period": "Once"}
+        await api.have(a_team("vision", approver, notify=team, scope="project", budget=budget))
+        await spend(api, "vision", 200)
+        await api.have(a_request(namespace="vision", quota="vision", metrics={GPU: "2"}))
+        await until(lambda: api.has_settled("namespaces/garden-trial/quotas/vision"))
+        port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
+        ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=impatient_rules(), alertmanager=port))
+
+        await hears(approver, "waiting for approval")
+        # The namespace is overdrawn, although its last claim has gone.
+        assert (await api.request("GET", "namespaces/vision/quotausages")).body["items"] == []
+        await hears(team, "is spent. New work is refused")
+        for decision, words in (("Grant", "was granted"), ("Deny", "was denied")):
+            answer = await api.request(
+                "PUT", "namespaces/vision/quotarequests/request/approval", {"decision": decision}
+            )
+            assert answer.status == 200, answer
+            await hears(team, words)
+
+    assert inbox.texts.keys() - {"operators"} == {approver, team}
+    assert "waiting" not in inbox.texts[team]
+    assert all("waiting for approval" in line for line in inbox.texts[approver].splitlines() if line.strip())

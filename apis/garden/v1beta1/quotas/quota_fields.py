@@ -117,9 +117,15 @@ QUOTA_SPEC = Struct(
             semantics=ListType.SET,
         ),
         "contact": String(
-            doc="The person or team to contact about this quota, such as a name, an email address "
-            "or a chat channel. Users see it in the AppliedQuota and in refusals. It is also "
-            "added as a label to alerts about the quota's limits, budget and quota requests.",
+            doc="Whom the team should ask about this quota, such as a name, an email address or a chat "
+            "channel. Users see it in the AppliedQuota and in refusals. It gets the alerts about waiting "
+            "quota requests and about enforcement.",
+            max_length=256,
+        ),
+        "notify": String(
+            doc="The team's own email address or chat channel. It gets the alerts about limits, budgets and "
+            "evictions, which go to `contact` if this field is not set. It is also told when a quota request "
+            "has been approved or denied.",
             max_length=256,
         ),
         "warnAtPercent": Integer(

@@ -28,6 +28,7 @@ class RawQuotaSpec(TypedDict, total=False):
     clusterLifetimeDays: int
     machineTypes: list[str]
     contact: str
+    notify: str
     warnAtPercent: int
 
 

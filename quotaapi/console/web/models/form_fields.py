@@ -28,7 +28,8 @@ from quotaapi.console.web.models.budget_fields import budget_form, with_budget
 Form = Mapping[str, str]
 
 _QUOTA_NUMBERS: Final = ("clusterLifetimeDays", "warnAtPercent")
-_QUOTA_FIELDS: Final = ("scope", "metrics", "machineTypes", "contact", *_QUOTA_NUMBERS)
+_QUOTA_ADDRESSES: Final = ("contact", "notify")
+_QUOTA_FIELDS: Final = ("scope", "metrics", "machineTypes", *_QUOTA_ADDRESSES, *_QUOTA_NUMBERS)
 _SELECTOR: Final = "spec.namespaceSelector"
 PARENT: Final = "spec.parentRef"
 _MACHINE_TYPES: Final = "spec.machineTypes"
@@ -69,8 +70,7 @@ def quota_spec(form: Form, stored: ReadOnlyObject) -> Object:
     for name in _QUOTA_NUMBERS:
         if text := form.get(f"spec.{name}"):
             spec[name] = _whole_number(f"spec.{name}", text)
-    if text := form.get("spec.contact"):
-        spec["contact"] = text
+    spec |= {name: text for name in _QUOTA_ADDRESSES if (text := form.get(f"spec.{name}"))}
     # Deny is the default, so the form adds it only to replace another action.
     action = form.get("spec.action") or stored.get("action", "")
     if action and (action != Action.DENY or "action" in stored):
@@ -151,7 +151,7 @@ def quota_form(spec: ReadOnlyObject, offered: Container[str] = ()) -> dict[str, 
     `offered` contains the machine types that have a checkbox in the form. The quota's other machine types go
     into a text field.
     """
-    names = ("scope", "action", "contact", *_QUOTA_NUMBERS)
+    names = ("scope", "action", *_QUOTA_ADDRESSES, *_QUOTA_NUMBERS)
     form = {f"spec.{name}": str(spec.get(name, "")) for name in names}
     if (types := spec.get("machineTypes")) is not None:
         form |= {f"{_MACHINE_TYPES}[{name}]": "on" for name in types if name in offered}

@@ -1,16 +1,17 @@
 """Usage and limits of quotas as metrics."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from admission.quota.model.charge_targets import usage_name
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record, encode_body
+from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.quotaserver.quota_metrics import quota_metrics
-from tests.helpers.objects.builders import a_binding, a_quota, an_object
+from tests.helpers.objects.builders import a_binding, a_quota, a_request, an_object
 
 
 class Cached:
@@ -141,3 +142,16 @@ def test_only_quotas_with_a_selector_report_whether_they_are_ready_and_enforced(
     assert ready == {"applied": 1, "new": 0, "free": 1}
     assert enforced == {"applied": 1, "new": 0, "free": 0}
     assert found["quotaapi_quota_used", "garden-trial", "applied", "", "pods"] == 3
+
+
+def test_only_the_latest_decisions_of_the_last_hour_are_reported() -> None:
+    now = datetime.now(UTC).replace(microsecond=0)
+
+    def decided(phase: str, minutes: int) -> Object:
+        status = {"phase": phase, "decisionTime": format_rfc3339(now - timedelta(minutes=minutes))}
+        return a_request(name=f"request-{minutes}") | {"status": status}
+
+    found = scrape(Cached(decided("Granted", 0), decided("Granted", 5), decided("Expired", 6), decided("Denied", 61)))
+
+    name = "quotaapi_quota_request_decision_timestamp_seconds"
+    assert {labels[-1]: found[name, *labels] for labels in named(found, name)} == {"Granted": now.timestamp()}
