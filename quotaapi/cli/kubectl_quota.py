@@ -14,6 +14,7 @@ import gc
 import signal
 import sys
 from collections.abc import Sequence
+from io import TextIOWrapper
 
 from apis.meta.clock import Clock, utc_now
 from quotaapi.cli.kubectl_quota_flags import parse
@@ -23,6 +24,9 @@ from quotaapi.cli.parser import GC_THRESHOLDS
 def main(argv: Sequence[str] | None = None, clock: Clock = utc_now) -> int:
     try:
         gc.set_threshold(*GC_THRESHOLDS)
+        if isinstance(sys.stdout, TextIOWrapper):
+            # On Windows, a pipe has a legacy encoding, which lacks most characters.
+            sys.stdout.reconfigure(errors="backslashreplace")
         options = parse(argv)
         # Importing the commands takes a second, which shouldn't delay the help or a usage error.
         from quotaapi.cli.kubectl_quota_commands import run

@@ -8,7 +8,7 @@ import signal
 import socket
 import time
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, cast
@@ -38,8 +38,10 @@ _MAX_PATH_SEGMENTS: Final = 32
 async def serve(options: argparse.Namespace, listener: socket.socket) -> None:
     """Serves the web UI for `quotaapi ui` until a signal arrives. Raises ClusterAccessError and OSError."""
     stop = asyncio.Event()
-    for signum in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(signum, stop.set)
+    # On Windows, the event loop has no signal handlers. Ctrl-C then cancels this task instead.
+    with suppress(NotImplementedError):
+        for signum in (signal.SIGINT, signal.SIGTERM):
+            asyncio.get_running_loop().add_signal_handler(signum, stop.set)
     login = await _login(options, *listener.getsockname()[:2])
     async with serving_ui(login, listener):
         print(f"The web UI for {login.client.server} is running. Open\n  {login.address}", flush=True)

@@ -1,5 +1,6 @@
 """Lets a server listen on IPv4 and IPv6 at once, so that the same options work in every kind of cluster."""
 
+import os
 import socket
 from ipaddress import IPv6Address, ip_address
 from typing import Final
@@ -15,7 +16,8 @@ def bound_socket(address: str, port: int) -> socket.socket:
     is_ipv6 = ":" in address
     bound = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET)
     try:
-        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if os.name == "posix":  # On Windows, this option would allow binding to a port that is in use.
+            bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         if address == ALL_ADDRESSES:
             bound.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
         bound.bind((address, port))

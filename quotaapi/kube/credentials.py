@@ -6,6 +6,7 @@ if they fail.
 
 import asyncio
 import os
+import shutil
 import sys
 from base64 import b64encode
 from pathlib import Path
@@ -65,7 +66,8 @@ async def _run(plugin: Object, cluster: Object) -> Object:
         raise ClusterAccessError(f"{name} needs a terminal")
     try:
         process = await asyncio.create_subprocess_exec(
-            plugin["command"],
+            # Windows only finds a script such as `gcloud.cmd` by its full name.
+            shutil.which(plugin["command"]) or plugin["command"],
             *(plugin.get("args") or ()),
             env=_environment(plugin, cluster, interactive=interactive),
             stdin=None if interactive else asyncio.subprocess.DEVNULL,
