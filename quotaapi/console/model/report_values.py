@@ -1,11 +1,12 @@
 """The fields that bills and usage reports have in common, as typed values."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from typing import TypedDict
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.reports.parameters import Unit
 from apis.garden.v1beta1.wire.common import RawAmounts
@@ -57,6 +58,11 @@ class Report:
         return self.quota or self.namespace
 
     @property
+    def coverage(self) -> str:
+        """What the report covers, in words, such as "the namespace blue"."""
+        return scope_words(self.quota, self.namespace)
+
+    @property
     def group_noun(self) -> str:
         """What the rows are grouped by, such as `namespace`, `quota` or the key of a label."""
         return self.group_by.rpartition(":")[2]
@@ -100,3 +106,20 @@ def parse_heading(body: RawReport) -> Heading:
 def parse_amounts(amounts: RawAmounts) -> dict[str, Nanos]:
     """Converts the decimal numbers in a report to nanos."""
     return {metric: nanos_of(text) for metric, text in amounts.items()}
+
+
+def scope_words(quota: str, namespace: str) -> str:
+    """Describes what a report covers, for use in a sentence. Either argument can be empty."""
+    if namespace:
+        return f"the namespace {namespace}" + (f" under {quota}" if quota else "")
+    return f"the namespaces of {quota}" if quota else "all namespaces"
+
+
+def partial_note(asked: str, covered: Collection[str]) -> str:
+    """Returns a sentence that says what a partial answer covers, or "" if it is complete.
+
+    The arguments are results of `scope_words`: one for the question, and one for each report that was read.
+    """
+    if not covered or asked in covered:
+        return ""
+    return f"Because of your permissions, this covers only {some_names(covered)}."

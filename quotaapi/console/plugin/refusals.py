@@ -43,16 +43,21 @@ async def read(session: Session, only: QuotaKey | None, days: int | None) -> lis
     cover, including today, or None for the server's default.
     """
     period = None if days is None else _last_days(session.clock().date(), days)
-    return await read_refusals(session, RefusalQuery(period, only, "" if only else session.namespace))
+    found = await read_refusals(session, RefusalQuery(period, only, "" if only else session.namespace))
+    if found.partial_note:
+        note(found.partial_note)
+    return found.rows
 
 
 async def mention_recent(session: Session, view: View) -> None:
     """Names the workloads that were refused in the last day, or their namespaces if the session covers all."""
     now = session.clock()
     query = RefusalQuery(_last_days(now.date(), 2), namespace=session.namespace)
+    if (found := await if_allowed(read_refusals(session, query))) is None:
+        return
     names = {
         (refusal.workload or OTHER_WORKLOADS) if session.namespace else refusal.namespace
-        for refusal in await if_allowed(read_refusals(session, query)) or ()
+        for refusal in found.rows
         if refusal.action is Action.DENY and now - refusal.last_time < timedelta(days=1)
     }
     if names:

@@ -77,11 +77,11 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
     when = f"{period.preposition} {period.name}"
     if not first.rows and not first.groups_namespaces:
         note(
-            f"No cost was recorded {when} for {_subject(first)}. A report by {first.group_by} shows only costs, "
+            f"No cost was recorded {when} for {first.coverage}. A report by {first.group_by} shows only costs, "
             "so it needs prices. To see what ran without a price, use --by namespace."
         )
     elif not first.rows:
-        note(f"Nothing was spent {when} by {_subject(first)}.{_empty_bill_hint(first)}")
+        note(f"Nothing was spent {when} by {first.coverage}.{_empty_bill_hint(first)}")
     elif period.last >= first.today:
         note(f"{period.name} has not ended yet. This is the spending until {time_words(first.as_of)}.")
 
@@ -116,7 +116,7 @@ def only_bill(bills: Sequence[Bill]) -> Bill:
     if bills[0].quota:
         # A file has no heading to show its scope, and -A falls back to one quota for users who may not read
         # the whole bill.
-        note(f"This bill covers only {_subject(bills[0])}.")
+        note(f"This bill covers only {bills[0].coverage}.")
     return bills[0]
 
 
@@ -169,7 +169,7 @@ def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
 
 
 def _title(bill: Bill, period: DayRange) -> str:
-    title = f"Spent {period.preposition} {period.name} by {_subject(bill)}"
+    title = f"Spent {period.preposition} {period.name} by {bill.coverage}"
     if not bill.earlier_corrections:
         return title
     unit = bill.unit(COST)
@@ -270,12 +270,6 @@ def _rounded(bill: Bill, metric: str) -> list[int]:
     if bill.group_by == BY_QUOTA:
         return [unit.rounded(nanos) for nanos in amounts]
     return [*rounded_parts(amounts, unit.nanos // 100), unit.rounded(bill.total.shown(metric))]
-
-
-def _subject(bill: Bill) -> str:
-    if bill.namespace:
-        return f"the namespace {bill.namespace}" + (f" under {bill.quota}" if bill.quota else "")
-    return f"the namespaces of {bill.quota}" if bill.quota else "all namespaces"
 
 
 def _correction_text(row: BillRow) -> str:

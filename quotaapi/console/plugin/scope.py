@@ -13,6 +13,7 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.bill_values import Bill
+from quotaapi.console.model.report_values import partial_note, scope_words
 from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import note
@@ -77,15 +78,23 @@ async def chosen_usages(session: Session, only: Choice, query: UsageQuery) -> li
     """Returns the usage reports for the quotas that `only` selects. Raises KubeError.
 
     If `only` is None, there is a report for the session's namespace or the whole cluster, and one for each quota
-    that is stored in that namespace. The result is empty if the user may not read any of them.
+    that is stored in that namespace. The result is empty if the user may not read any of them. If they may read
+    only a part, a note says which.
     """
     if only is not None:
-        return [await read_usage(session, replace(query, quota=key)) for key in await _topmost(session, only)]
+        reports = [await read_usage(session, replace(query, quota=key)) for key in await _topmost(session, only)]
+        for report in reports:
+            if text := partial_note(scope_words(report.quota, ""), [report.coverage]):
+                note(text)
+        return reports
     own = await if_allowed(read_usage(session, replace(query, namespace=session.namespace)))
     if own and session.everywhere:
         return [own]
     of_quotas = await read_quota_usages(session, query, divisible=session.everywhere)
-    return [own, *of_quotas] if own else of_quotas
+    reports = [own, *of_quotas] if own else of_quotas
+    if text := partial_note(scope_words("", session.namespace), [report.coverage for report in reports]):
+        note(text)
+    return reports
 
 
 async def _topmost(session: Session, only: QuotaKey | LabelSelector) -> list[QuotaKey]:

@@ -52,6 +52,9 @@ async def read_rankings(session: Session, only: Choice, query: TopQuery) -> tupl
     reports = [await read_usage(session, _rows_query(report, query, metric)) for report in totals if report.total.used]
     for warning in dict.fromkeys(text for report in reports or totals for text in report.warnings):
         note(f"Warning: {warning}")
+    if len(reports) == 1 < len(totals) and reports[0].quota:
+        # A single table has no title.
+        note(f"This is the usage of {reports[0].coverage}.")
     rankings = []
     for report in reports:
         for table in _tables(report, session.namespace):

@@ -20,8 +20,9 @@ from apis.garden.v1beta1.reports.refusal import REFUSAL
 from apis.garden.v1beta1.wire.refusal import RawExceeded, RawRefusal
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console.model.periods import DayRange
+from quotaapi.console.model.report_values import partial_note, scope_words
 from quotaapi.console.readers.quota_reader import Asker, QuotaKey
-from quotaapi.console.readers.report_scopes import ReportRequest, read_allowed_parts
+from quotaapi.console.readers.report_scopes import Answer, ReportRequest, read_allowed_parts
 
 OTHER_WORKLOADS: Final = "(other workloads)"
 """The label for the row that combines all refusals that aren't listed under their own workload."""
@@ -97,12 +98,26 @@ class RefusalCount:
         return self.denied + self.warned
 
 
-async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) -> list[Refusal]:
+@dataclass(frozen=True, slots=True)
+class Refusals:
+    """The answer to a query. If the user may see only some of the refusals, `partial_note` says which."""
+
+    rows: list[Refusal]
+    partial_note: str
+
+
+async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) -> Refusals:
     """Returns the refusals that the user may see, newest first. A `limit` of 0 returns all of them.
 
     Raises Forbidden if the user may not see any, and KubeError for other failures.
     """
-    return _newest_first(await _answers(asker, query, limit=limit))[: limit or None]
+    answers = await _answers(asker, query, limit=limit)
+    rows = _newest_first(map(_items, answers))[: limit or None]
+    return Refusals(rows, partial_note(_coverage(query), list(map(_coverage, answers))))
+
+
+def _coverage(scope: RefusalQuery | Answer) -> str:
+    return scope_words("/".join(scope.quota or ()), scope.namespace)
 
 
 async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:
@@ -113,7 +128,7 @@ async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, Refusal
     counts = Counter[tuple[str, str]]()
     for answer in await _answers(asker, query, group_by=BY_QUOTA):
         # If several responses name a quota, the one with the highest count includes the others.
-        counts |= Counter({(_quota_of(item), item["action"]): item["count"] for item in answer})
+        counts |= Counter({(_quota_of(item), item["action"]): item["count"] for item in _items(answer)})
     return {quota: RefusalCount(counts[quota, Action.DENY], counts[quota, Action.WARN]) for quota, _ in counts if quota}
 
 
@@ -171,7 +186,7 @@ def _requests(items: Sequence[RawRefusal]) -> int:
     return sum(item["count"] for item in items)
 
 
-async def _answers(asker: Asker, query: RefusalQuery, *, group_by: str = "", limit: int = 0) -> list[list[RawRefusal]]:
+async def _answers(asker: Asker, query: RefusalQuery, *, group_by: str = "", limit: int = 0) -> list[Answer]:
     parameters = {
         **(query.period.parameters if query.period else {}),
         "groupBy": group_by,
@@ -185,5 +200,8 @@ async def _answers(asker: Asker, query: RefusalQuery, *, group_by: str = "", lim
         query.namespace,
         all_pages=not limit,
     )
-    answers = await read_allowed_parts(asker, request, lambda listing: bool(listing.items))
-    return [cast("list[RawRefusal]", answer.listing.items) for answer in answers]
+    return await read_allowed_parts(asker, request, lambda listing: bool(listing.items))
+
+
+def _items(answer: Answer) -> list[RawRefusal]:
+    return cast("list[RawRefusal]", answer.listing.items)

@@ -13,6 +13,7 @@ from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.web.home import remember_home
 from quotaapi.console.web.live import EVENT_STREAM, StreamLimit, stream
 from quotaapi.console.web.models.tables import Table
+from quotaapi.console.web.readers.breakdowns import Breakdown
 from quotaapi.console.web.rendering import NOTICE, render
 from quotaapi.console.web.views import (
     bill,
@@ -127,9 +128,11 @@ async def _export(view: ViewFunction, visit: Visit) -> Screen:
 
     If the table is incomplete, the file name ends in `-incomplete.csv`.
     """
-    for variable in (await view(visit)).variables.values():
+    variables = (await view(visit)).variables.values()
+    is_partial = any(isinstance(variable, Breakdown) and variable.partial_note for variable in variables)
+    for variable in variables:
         if isinstance(variable, Table) and variable.part.key == visit.query["export"]:
-            name = f"{variable.part.key}{'-incomplete' if variable.cut_off else ''}.csv"
+            name = f"{variable.part.key}{'-incomplete' if variable.cut_off or is_partial else ''}.csv"
             raise await download(name, variable.exported())
     raise ConsoleError("There is no such table to export.", 404)
 

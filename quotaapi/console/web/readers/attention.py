@@ -109,7 +109,8 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
 async def _latest_refusals(visit: Visit, now: datetime, namespace: str = "") -> list[Refusal]:
     """Returns the refusals of today and yesterday, as far as the user may read them."""
     query = RefusalQuery(DayRange(now.date() - timedelta(1), now.date()), namespace=namespace)
-    return await if_allowed(read_refusals(visit, query, limit=MAX_REFUSALS)) or []
+    found = await if_allowed(read_refusals(visit, query, limit=MAX_REFUSALS))
+    return found.rows if found else []
 
 
 async def _expiring(visit: Visit, scopes: Iterable[UsageQuery]) -> ChargedObjects:

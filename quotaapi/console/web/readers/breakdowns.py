@@ -4,8 +4,10 @@ from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from typing import Generic
 
+from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.report_values import partial_note, scope_words
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.names import full_name
 from quotaapi.console.web.models.breakdowns import Filters, label_title
@@ -35,6 +37,11 @@ class Breakdown(Generic[ReportT]):
     def title(self) -> str:
         """The heading of the first column."""
         return label_title(self.report.group_noun)
+
+    @property
+    def partial_note(self) -> str:
+        """A sentence that says what the report covers if that is less than the filters ask for, or else empty."""
+        return partial_note(scope_words(self.filters.quota, self.filters.namespace), [self.report.coverage])
 
     def name_cell(self, name: str) -> Cell:
         """Returns a cell with the name of one of the report's rows, linked to that row's details."""
@@ -85,3 +92,14 @@ async def related_pages(visit: Visit, filters: Filters) -> dict[str, str]:
         if await if_allowed(visit.items("quotas", owner, f"metadata.name={name}")):
             return {"Quota details": f"/quotas/{quota}"}
     return {}
+
+
+async def whole_bills(visit: Visit, namespace: str) -> list[str]:
+    """Returns the quotas of a team's namespace whose whole bill the user may read, as `namespace/name`.
+
+    The result is empty for administrators, who reach those bills from the overview.
+    """
+    if visit.everywhere or not namespace:
+        return []
+    applied = await if_allowed(visit.items("appliedquotas", namespace)) or ()
+    return ["/".join(key) for key in map(quota_of, applied) if await visit.may("get", "quotas/bill", *key)]

@@ -22,17 +22,17 @@ async def metered_clusters(visit: Visit) -> list[Object]:
 
 async def refusals(visit: Visit, query: RefusalQuery) -> Table[Refusal] | None:
     """Returns a table of the refusals in the last seven days, newest first, or None if the user may not read them."""
-    rows = await if_readable(read_refusals(visit, query, limit=MAX_REFUSALS + 1))
-    if rows is None:
+    found = await if_readable(read_refusals(visit, query, limit=MAX_REFUSALS + 1))
+    if found is None:
         return None
     cut_off = f"Only the latest {MAX_REFUSALS:,} rows are shown. To list all of them, run kubectl quota refusals."
     return table(
         "refusals",
         refusal_columns(visit.clock().date(), namespace=not query.namespace),
-        rows[:MAX_REFUSALS],
+        found.rows[:MAX_REFUSALS],
         visit.query,
         order="-last",
-        cut_off=cut_off if len(rows) > MAX_REFUSALS else "",
+        cut_off=f"{cut_off} {found.partial_note}".strip() if len(found.rows) > MAX_REFUSALS else found.partial_note,
     )
 
 

@@ -57,13 +57,13 @@ day's total.
 
 async def breakdown(visit: Visit) -> Screen:
     """Shows the bill that the URL's query selects, or as much of it as the user may see."""
-    if not (visit.everywhere or visit.home or visit.only_bills):
+    if not (visit.everywhere or visit.home or visit.only_bills or visit.query.get("quota")):
         return await start.choose(visit)
     found, query, invoice = await _read(visit)
     bill = found.report
     period = query.period or DayRange.month(bill.today)
     if visit.exports(_KEY):
-        name = "-".join(filter(None, ("bill", bill.subject, period.name)))
+        name = "-".join(filter(None, ("bill", bill.quota, bill.namespace, period.name)))
         name = name.replace(" ", "-").replace("/", "-")
         raise await download(f"{name}.csv", exported(replace(invoice or bill, period=period)))
     rows_by = DAY if query.by_day else bill.group_by
@@ -87,6 +87,7 @@ async def breakdown(visit: Visit) -> Screen:
             if COST in bill.units
         ],
         related=await breakdowns.related_pages(visit, found.filters),
+        whole_bills=await breakdowns.whole_bills(visit, bill.namespace),
         table=_table(visit, found, metrics, unused, by_day=query.by_day),
         unused=unused,
         metrics=metrics,

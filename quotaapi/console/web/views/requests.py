@@ -35,9 +35,12 @@ async def index(visit: Visit) -> Screen:
 
     If the user can't list all requests and hasn't chosen a namespace yet, they are asked to choose one first.
     """
-    if not (visit.home or await visit.may("list", "quotarequests")):
+    complete = await visit.may("list", "quotarequests")
+    if not (visit.home or complete):
         return await start.choose(visit)
-    return Screen("requests", requests=listings.table_of_requests(visit, await quota_reader.requests(visit)))
+    return Screen(
+        "requests", complete=complete, requests=listings.table_of_requests(visit, await quota_reader.requests(visit))
+    )
 
 
 async def ask(visit: Visit) -> Screen:

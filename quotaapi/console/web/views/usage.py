@@ -42,6 +42,7 @@ from quotaapi.console.web.models.paging import LONG_PAGE
 from quotaapi.console.web.models.selections import Namespaces, selected, unknown_labels
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.readers import (
+    breakdowns,
     budget_charts,
     charts,
     consumers,
@@ -175,6 +176,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         complete=complete,
         missing=missing_quotas(bindings, applied) if complete else [],
         readable=[name for name in quota_namespaces if await visit.may("list", "quotas", name)],
+        whole_bills=await breakdowns.whole_bills(visit, namespace),
         endable=await _endable_accounts(visit, bindings),
         clusters=_table(visit, "clusters", clusters),
         claims=_table(visit, "claims", claims),
