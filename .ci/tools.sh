@@ -48,7 +48,13 @@ if [[ ! -x $focus/focus-validator ]]; then
     "$focus/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore focus-validator==2.2.1 pyarrow==21.0.0
 fi
 actionlint=$(conda_bin actionlint actionlint=1.7.12 shellcheck)
-export PATH="$deployment_tools:$PATH:$kube:$focus:$actionlint"
+oauth2_proxy=$(conda_bin oauth2-proxy-7.15.1 oauth2-proxy=7.15.1)
+export PATH="$deployment_tools:$PATH:$kube:$focus:$actionlint:$oauth2_proxy"
+# Version 8 of the OIDC provider is the last that runs on Debian 12's Node.js.
+export NODE_PATH=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/oidc-provider-8.8.1/node_modules
+if [[ ! -d $NODE_PATH/oidc-provider ]]; then
+    npm install --prefix "$(dirname "$NODE_PATH")" --ignore-scripts --loglevel=error oidc-provider@8.8.1 >/dev/null
+fi
 if ${with_node:-true} && [[ $EUID -eq 0 ]]; then
     # Tests take the first etcd on the PATH, which should be the one that the image ships.
     shipped_etcd=$(tests/node/image.sh etcd)

@@ -65,11 +65,11 @@ spec:
         - --http-address=0.0.0.0:4180
         - --upstream=http://127.0.0.1:{{ $uiPort }}
         - --redirect-url={{ $url }}/oauth2/callback
+        # Providers differ in their scopes, so those come from the Secret. Don't add --skip-provider-button: browsers
+        # block a form's redirect to the provider, and each request of a stale window would start another sign-in.
         - --provider=oidc
         - --oidc-issuer-url={{ $proxy.issuer }}
-        - --scope=openid email groups offline_access
         - --code-challenge-method=S256
-        - --skip-provider-button
         # Everyone may sign in; RBAC decides what they see.
         - --email-domain=*
         - --pass-authorization-header

@@ -83,7 +83,9 @@ async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[byte
                 yield b"expired", ""
                 return
             unavailable = "The API server is unavailable. Trying again…"
-            yield b"problem", "Please sign in again." if error.status == 401 else unavailable
+            # A stream can outlast its token. When the browser reconnects, a proxy sends a new one.
+            unauthorized = "Renewing your session…" if shown else "Please sign in again."
+            yield b"problem", unauthorized if error.status == 401 else unavailable
             return
         yield (b"current", "") if page == shown else (b"page", page)
         shown = page

@@ -26,13 +26,14 @@ class Visitor:
     """A user of the web UI, identified by a token.
 
     `namespace` is the namespace of the kubeconfig context, if it has one. `has_signed_in` is true if the user
-    entered the token in the sign-in form, and so can sign out.
+    entered the token in the sign-in form, and so can sign out. `sign_out_link` ends the session at a proxy instead.
     """
 
     token: str = field(repr=False)
     client: KubeClient = field(compare=False)
     namespace: str = ""
     has_signed_in: bool = False
+    sign_out_link: str = field(default="", compare=False)
 
 
 def cookie(request: web.Request, name: str) -> str:
@@ -119,4 +120,6 @@ class ProxyLogin(Login):
                 text="The proxy did not send a bearer token.",
                 headers={"WWW-Authenticate": "Bearer"},
             )
-        return Visitor(token, self.client.with_token(token))
+        # oauth2-proxy passes on its session cookie, with a suffix if it had to be split.
+        has_session = any(name.startswith("_oauth2_proxy") for name in request.cookies)
+        return Visitor(token, self.client.with_token(token), sign_out_link="/oauth2/sign_out" if has_session else "")

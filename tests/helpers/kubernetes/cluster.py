@@ -8,6 +8,7 @@ import os
 import signal
 import ssl
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -31,7 +32,8 @@ _FEATURE_GATES = "--feature-gates=DRAExtendedResource=true"  # The default since
 class RealCluster:
     """Use it as a context manager, which always ends the processes."""
 
-    def __init__(self, binaries: Path, directory: Path, etcd_url: str) -> None:
+    def __init__(self, binaries: Path, directory: Path, etcd_url: str, api_server_flags: Sequence[str] = ()) -> None:
+        self._api_server_flags = api_server_flags
         self._binaries = binaries
         self._directory = directory
         self._etcd_url = etcd_url
@@ -148,6 +150,14 @@ class RealCluster:
         assert not check or done.returncode == 0, done.stderr.decode()
         return done
 
+    def shell(self, script: str, **variables: str) -> str:
+        """Runs a guide's commands as the administrator, and returns their output."""
+        path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+        own = {"HOME": str(self._directory), "KUBECONFIG": str(self.admin), "PATH": path}
+        return subprocess.check_output(
+            ["bash", "-ec", script], env=os.environ | own | variables, text=True, timeout=300
+        )
+
     def get(self, *arguments: str) -> Object:
         found: Object = decode_json(self.kubectl("get", "-o", "json", *arguments).stdout).value
         return found
@@ -194,6 +204,7 @@ class RealCluster:
             f"--service-account-key-file={self._accounts.cert}",
             f"--service-account-signing-key-file={self._accounts.key}",
             "--service-cluster-ip-range=10.0.0.0/16",
+            *self._api_server_flags,
             _FEATURE_GATES,
         )
 

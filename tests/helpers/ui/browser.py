@@ -50,7 +50,8 @@ FIND_CONTROL = """
 """
 
 
-def _missing(reason: str) -> NoReturn:
+def missing_tool(reason: str) -> NoReturn:
+    """Skips the test, or fails it in CI."""
     if os.environ.get("CI"):
         pytest.fail(reason, pytrace=False)
     pytest.skip(reason)
@@ -62,7 +63,7 @@ def axe_source() -> str:
         root = subprocess.check_output(["npm", "root", "--global"], text=True, timeout=WAIT_SECONDS)
         if (path := Path(root.strip(), "axe-core", "axe.min.js")).exists():
             return path.read_text()
-    _missing("axe-core is missing: npm install --global axe-core")
+    missing_tool("axe-core is missing: npm install --global axe-core")
 
 
 @contextmanager
@@ -70,7 +71,7 @@ def chromium() -> Iterator["Browser"]:
     binary = shutil.which("chromium")
     driver = shutil.which("chromedriver")
     if not (binary and driver):
-        _missing("chromium or chromedriver is missing: apt-get install chromium chromium-driver")
+        missing_tool("chromium or chromedriver is missing: apt-get install chromium chromium-driver")
     options = Options()
     options.binary_location = binary
     options.arguments.extend(FLAGS.split())

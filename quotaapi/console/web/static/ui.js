@@ -64,7 +64,17 @@ function connect() {
   events.addEventListener("current", current);
   events.addEventListener("problem", ({ data }) => failed(JSON.parse(data)));
   events.addEventListener("expired", () => location.reload());
-  events.addEventListener("error", () => failed("The connection is lost. Trying again… If the problem persists, reload."));
+  events.addEventListener("error", () => {
+    failed("The connection is lost. Trying again… If the problem persists, reload.");
+    reloadIfSignedOut();
+  });
+}
+
+// An EventSource doesn't reveal why it failed. The web UI never refuses /healthz, so a refusal comes from a proxy
+// whose session has ended. Reloading shows that proxy's sign-in page.
+async function reloadIfSignedOut() {
+  const response = await fetch("/healthz", { signal: AbortSignal.timeout(SILENCE_MS) }).catch(() => null);
+  if ([401, 403].includes(response?.status)) location.reload();
 }
 
 // Updates only the DOM nodes that differ, which preserves the focus, typed text, open details and a screen reader's position.
