@@ -71,6 +71,7 @@ def add_connection_flags(parser: argparse.ArgumentParser, *, again: bool = False
     unset = argparse.SUPPRESS
 
     def add(*flags: str, about: str = "", **options: Any) -> None:
+        options.setdefault("action", "store")  # The last value wins, so that users can override an alias.
         group.add_argument(*flags, default=unset, help=about if about and listed else unset, **options)
 
     for name, (metavar, about) in _FLAGS.items():

@@ -5,7 +5,6 @@ import asyncio
 import re
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from pathlib import Path
 from typing import Final
 
 from admission.shoots.lifetimes import end_of_life
@@ -48,7 +47,7 @@ from quotaapi.console.plugin.why.claim_review import is_charged_directly, quotas
 from quotaapi.console.plugin.why.explanation import print_review
 from quotaapi.console.plugin.why.file_review import review_file
 from quotaapi.console.plugin.why.lookup import read_named
-from quotaapi.console.plugin.why.manifest import parse_objects
+from quotaapi.console.plugin.why.manifest import read_objects
 from quotaapi.console.plugin.words import counted, time_left
 from quotaapi.console.readers.bills import BillQuery
 from quotaapi.console.text.display import time_words
@@ -203,8 +202,11 @@ async def _correct(session: Session, options: Options) -> int:
 
 
 async def _why(session: Session, options: Options) -> int:
-    """Checks whether a stored object, or all the objects in a file together, fit the quotas."""
-    objects = [await read_named(session, *options.stored)] if options.stored else _read(options.filename)
+    """Checks whether a stored object, or all the objects in some files together, fit the quotas."""
+    if options.stored:
+        objects = [await read_named(session, *options.stored)]
+    else:
+        objects = read_objects(options.filenames, recursive=options.recursive)
     first = objects[0]
     is_single_charged = len(objects) == 1 and is_charged_directly(first)
     if is_single_charged:
@@ -328,11 +330,6 @@ def _found_nothing(what: str, session: Session, options: Options) -> None:
         note(f"{what} in {place(session)}. {elsewhere(session)}")
     else:
         note(f"{what} in any namespace.")
-
-
-def _read(filename: str) -> list[Object]:
-    data = sys.stdin.buffer.read() if filename == "-" else Path(filename).read_bytes()
-    return parse_objects(data, filename)
 
 
 def _printed(options: Options, objects: Sequence[ReadOnlyObject], *, single: bool = False) -> bool:

@@ -2,12 +2,14 @@
 
 import argparse
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any, Final
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
+from apis.garden.v1beta1.common.metric_names import canonical_name
 from apis.garden.v1beta1.reports.correction import DATE_FORMS, days_of
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
@@ -77,6 +79,14 @@ def _fault(options: argparse.Namespace) -> str:
         return f"-l only works with {', '.join(_SELECTING)}, and not together with a quota's name"
     if options.command == "request" and not (options.metric or options.budget or options.days):
         return "say what you need, with --metric, --budget or --days"
+    return _repeated_amount(options) if options.command in ("request", "approve", "correct") else ""
+
+
+def _repeated_amount(options: argparse.Namespace) -> str:
+    for flag in ("metric", "budget"):
+        counts = Counter(canonical_name(metric) for metric, _ in getattr(options, flag, ()))
+        if repeated := [metric for metric, count in counts.items() if count > 1]:
+            return f"--{flag} names {repeated[0]} more than once: give one amount for each metric"
     return ""
 
 
@@ -90,12 +100,15 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     }
     parser = CommandParser("kubectl quota", description=OVERVIEW, **layout)
     added = parser.add_subparsers(dest="command", metavar="COMMAND", title="commands", prog=parser.prog)
-    add_common(parser)
     parser.set_defaults(command="show", quota=None, which=None)
     commands = {
         name: added.add_parser(name, help=about, description=description(name), **layout)
         for name, about in COMMANDS.items()
     }
+    for command in (parser, *commands.values()):
+        # By default, argparse would silently drop all but the last value of a repeated flag.
+        command.register("action", None, StoreOnce)
+    add_common(parser)
     commands["show"].add_argument("which", nargs="?", type=_name, metavar="[NAMESPACE/]NAME")
     commands["version"].add_argument("--client", action="store_true", help="print only the plugin's version")
     for name in ("extend", "request", "approve", "deny"):
@@ -110,15 +123,7 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
     add_suggestion_flags(commands["suggest"])
-    add = commands["why"].add_mutually_exclusive_group(required=True).add_argument
-    add(
-        "stored",
-        nargs="?",
-        type=_typed_name,
-        metavar="TYPE/NAME",
-        help="a workload in the cluster, such as job/train",
-    )
-    add("-f", "--filename", metavar="FILE", help="a YAML or JSON manifest, or - for standard input")
+    _add_why_flags(commands["why"])
     for name, command in commands.items():
         add_common(command, name)
     commands["options"].epilog = None
@@ -146,6 +151,7 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
     add(
         "-o",
         "--output",
+        action="store",
         unset="",
         choices=("wide", "json", "yaml", "csv", "focus"),
         help="wide shows all columns; csv and focus are for report",
@@ -170,22 +176,34 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
     add_connection_flags(parser, again=bool(command), listed=command == "options")
 
 
+def _add_why_flags(why: argparse.ArgumentParser) -> None:
+    add = why.add_mutually_exclusive_group(required=True).add_argument
+    add(
+        "stored",
+        nargs="?",
+        type=_typed_name,
+        metavar="TYPE/NAME",
+        help="a workload in the cluster, such as job/train",
+    )
+    add(
+        "-f", "--filename", dest="filenames", action="extend", type=_filenames, metavar="FILE",
+        help="a YAML or JSON manifest, a directory of them, or - for standard input; can be repeated",
+    )  # fmt: skip
+    why.add_argument("-R", "--recursive", action="store_true", help="also read the subdirectories of -f")
+
+
 def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
     for name in _LISTS[1:]:
-        commands[name].add_argument(
-            "--quota", action=StoreOnce, type=_quota, metavar=QUOTA, help="include only this quota"
-        )
+        commands[name].add_argument("--quota", type=_quota, metavar=QUOTA, help="include only this quota")
     add = commands["top"].add_argument
     add(
         "--sort-by",
-        action=StoreOnce,
         default="",
         metavar="METRIC",
         help="a metric such as gpu, or name; defaults to cost if there are prices",
     )
     add(
         "--by",
-        action=StoreOnce,
         type=partial(_grouping, Groupings.USAGE),
         metavar=USAGE_GROUP,
         help=f"what each row stands for: {Groupings.USAGE.text}",
@@ -199,7 +217,7 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
 def _add_bill_flags(report: argparse.ArgumentParser) -> None:
     add = report.add_argument
     add(
-        "--by", action=StoreOnce, type=partial(_grouping, Groupings.BILL), default=BY_NAMESPACE, metavar=BILL_GROUP,
+        "--by", type=partial(_grouping, Groupings.BILL), default=BY_NAMESPACE, metavar=BILL_GROUP,
         help=f"what each row stands for: {Groupings.BILL.text}; defaults to %(default)s",
     )  # fmt: skip
     add("--month", metavar="YYYY-MM", help="a month in UTC, or last; defaults to this month")
@@ -306,6 +324,14 @@ def _grouping(offered: Groupings, text: str) -> str:
     if not offered.has(text):
         raise argparse.ArgumentTypeError(f"{text!r} is not {offered.text}")
     return text
+
+
+def _filenames(text: str) -> list[str]:
+    """Splits a comma-separated list of files, as kubectl does."""
+    names = text.split(",")
+    if not all(names):
+        raise argparse.ArgumentTypeError(f"{text!r} has an empty file name")
+    return names
 
 
 def _currency(text: str) -> str:

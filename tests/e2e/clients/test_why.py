@@ -197,6 +197,15 @@ def test_namespaces_add_up_under_a_shared_quota_even_if_they_are_new(cluster, te
     cluster.kubectl("delete", "namespace", name, "--wait=false")
 
 
+def test_an_unchanged_custom_resource_may_still_be_waiting_for_pods(cluster, team: Team, why: Why) -> None:
+    training = a_kind("example.com/v1", "Training", "large", spec={"workers": 100})
+    cluster.apply(a_definition("trainings"))
+    cluster.kubectl("wait", "crd/trainings.example.com", "--for=condition=Established")
+    assert apply(team, training)
+
+    expect(why(training, who=cluster.admin), MAY_NOT_FIT, "Training/large")
+
+
 def test_what_may_run_later_is_not_promised_to_fit(why: Why) -> None:
     def hook(event: str, cpu: str) -> Object:
         job = a_workload("Job", event, 1, cpu)

@@ -103,6 +103,8 @@ async def _check_rules(lookup: Lookup, accounts: Sequence[Account], verdict: Ver
             continue
         stored = await lookup.stored_version(obj)
         if stored and is_contained(obj.get("spec"), stored.get("spec")):
+            if may_affect_pods:
+                verdict.unchecked.append(f"{title_of(obj)}: only its controller knows whether it still needs pods.")
             continue
         verdict.unchecked.append(f"{title_of(obj)} can change what fits. Apply it first.")
         for account in accounts:

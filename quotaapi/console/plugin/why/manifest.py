@@ -1,12 +1,47 @@
-"""Parses the file that `why` checks, and finds the objects in it that affect other objects."""
+"""Reads the files that `why` checks, and finds the objects in them that affect other objects."""
 
-from collections.abc import Iterable, Iterator
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Final
 
 from admission.meter_pricing.pod_resources import with_default_requests
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
+
+_EXTENSIONS: Final = (".json", ".yaml", ".yml")
+
+
+def read_objects(names: Sequence[str], *, recursive: bool = False) -> list[Object]:
+    """Returns the objects in files, directories and standard input (`-`). Raises ConsoleError and OSError."""
+    objects = []
+    for name in dict.fromkeys(names):
+        if name == "-":
+            found = parse_objects(sys.stdin.buffer.read(), name)
+        else:
+            files = _manifests_in(Path(name), recursive=recursive) if Path(name).is_dir() else [Path(name)]
+            found = [obj for file in files for obj in parse_objects(file.read_bytes(), str(file))]
+        # An empty input often means that the command before a pipe has failed.
+        if not found:
+            raise _no_objects(name)
+        objects += found
+    return objects
+
+
+def _manifests_in(directory: Path, *, recursive: bool) -> Iterator[Path]:
+    """Yields the files that `kubectl apply` reads from a directory, in the same order."""
+    for path in sorted(directory.iterdir()):
+        if path.is_dir():
+            if recursive and not path.is_symlink():
+                yield from _manifests_in(path, recursive=True)
+        elif path.suffix in _EXTENSIONS:
+            yield path
+
+
+def _no_objects(name: str) -> ConsoleError:
+    return ConsoleError(f"{name}: must contain objects with a kind, such as a Deployment")
 
 
 def parse_objects(data: bytes, filename: str) -> list[Object]:
@@ -15,8 +50,8 @@ def parse_objects(data: bytes, filename: str) -> list[Object]:
         objects = list(_flattened(document.value for document in codec.decode_yaml_stream(data)))
     except codec.DecodeError as error:
         raise ConsoleError(f"{filename}: {error}") from error
-    if not objects or not all(text_at(obj, "kind") for obj in objects):
-        raise ConsoleError(f"{filename}: must contain objects with a kind, such as a Deployment")
+    if not all(text_at(obj, "kind") for obj in objects):
+        raise _no_objects(filename)
     return objects
 
 

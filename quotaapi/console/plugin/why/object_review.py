@@ -72,7 +72,7 @@ class ObjectReview:
             obj = await self._update(need, resource, obj, stored)
         else:
             obj = await self._create(need, resource, obj)
-        if has_unknown_controller(obj) and not (stored and obj.get("spec") == stored.get("spec")):
+        if has_unknown_controller(obj):  # Even if it is unchanged, its controller may still be waiting for pods.
             need.doubts.append(_unknown_controller(need))
         if obj["kind"] == "HorizontalPodAutoscaler":
             return [need, *await self._of_target(obj)]

@@ -1,6 +1,7 @@
 """What the plugin makes of its arguments."""
 
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,6 +13,7 @@ from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.lifetime_extension import Bound
 from quotaapi.console.plugin.expiry import extended
 from quotaapi.console.plugin.requests import Terms, check_names, default_quota
+from quotaapi.console.plugin.why.manifest import read_objects
 from quotaapi.console.plugin.words import parse_time
 from quotaapi.console.text.display import time_words
 from tests.helpers.facts import mentions
@@ -189,3 +191,51 @@ def test_a_request_accepts_the_short_names_that_tables_print(word, limited, mean
     terms = Terms({word: "2"}, {word: "3"}).spelled_out([metrics, {"budget": metrics}])
 
     assert terms == Terms({meant: "2"}, {meant: "3"})
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "report --month=2026-10 --month=2026-11",
+        "report --unused=gpu --unused=cpu",
+        "top -n dev -n prod",
+        "-l a=b -l c=d",
+        "request more --reason=x --metric=gpu=1 --quota=a/b --quota=a/c",
+        "request more --reason=x --metric=gpu=1 --metric=gpu=2",
+        "approve more --budget=cost=1 --budget=cost=2",
+        "correct --reason=x --undo=a --undo=b",
+        "correct -n a --reason=x --metric=cost=1 --date=2026-11-01 --date=2026-11-02",
+    ],
+)
+def test_no_value_of_a_repeated_flag_is_dropped(line: str, capsys) -> None:
+    with pytest.raises(SystemExit):
+        parse(line.split())
+
+    assert "once" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("flags", "kinds"),
+    [
+        ("-f big.yaml -f small.json", ["big", "small"]),
+        ("-f small.json,big.yaml", ["small", "big"]),
+        ("-f .", ["big", "small"]),
+        ("-R -f .", ["big", "deep", "small"]),
+        ("-f more -f notes.txt", ["deep", "notes"]),
+    ],
+)
+def test_why_reads_the_same_files_as_kubectl(flags: str, kinds: list[str], tmp_path, monkeypatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("more").mkdir()
+    Path("empty.yaml").write_text("# Turned off.\n")
+    for path in map(Path, ("big.yaml", "small.json", "notes.txt", "more/deep.yml")):
+        path.write_text(f'{{"kind": "{path.stem}"}}')
+
+    options = parse(["why", *flags.split()])
+
+    assert [obj["kind"] for obj in read_objects(options.filenames, recursive=options.recursive)] == kinds
+
+
+def test_why_does_not_find_that_an_empty_directory_fits(tmp_path) -> None:
+    with pytest.raises(ConsoleError, match=tmp_path.name):
+        read_objects([str(tmp_path)])
