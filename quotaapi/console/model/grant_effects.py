@@ -105,7 +105,7 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     budget = dict_at(terms, "budget", "metrics")
     parts = []
     for name, amount in sorted(metrics.items()):
-        noun = metric_noun(name, metrics)
+        noun = "cost per hour" if name == COST else metric_noun(name, metrics)
         singular = amount == "1" and metric_title(name) != name
         parts.append(f"{readable(name, amount)} more {noun.removesuffix('s') if singular else noun}")
     for name, amount in sorted(budget.items()):
@@ -135,7 +135,8 @@ def _increase(
     added_nanos = max(0, after.nanos - own.used_nanos)
     unit = "" if own.metric == COST else " in hours"
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
-    text = f"{added} more: {old} to {new}{' for the whole quota' if own.shared else ''}"
+    rate = " per hour" if own.metric == COST and not is_budget else ""
+    text = f"{added} more{rate}: {old} to {new}{' for the whole quota' if own.shared else ''}"
     return Increase(subject, text, used, [_other_limit(other, added_nanos) for other in others])
 
 

@@ -10,6 +10,7 @@ from typing import Final, cast
 
 from admission.meter_pricing.charged_metrics import meter_for
 from admission.quota.model.usage import Usage, encode
+from apis.garden.v1beta1.common.fields import Action, action_of
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, provider_of, workers_of
@@ -97,23 +98,24 @@ async def plain_amounts(visit: Visit) -> Screen:
     headroom = headroom_of(applied, binding, bindings)
     review: Object = {}
     needs: list[fitting.Need] = []
+    unchecked: list[fitting.Need] = []
     if visit.posted:
         with visit.attempt():
             if binding not in ("", *names):
                 raise ConsoleError.at("binding", "This binding has been changed or deleted. Choose one again")
             wanted = amounts(visit.form)
             review = await _review(visit, _question(wanted, binding, bindings))
-            needs = [
-                need
-                for need in fitting.needs_of_review(review, applied)
-                if need.missing or need.of.metric != COST or COST in wanted
-            ]
+            needs = fitting.needs_of_review(review, applied)
+            if not visit.form.get(f"metrics[{COST}]"):
+                unchecked = [need for need in needs if need.of.metric == COST and not need.missing]
+                needs = [need for need in needs if need not in unchecked]
     return Screen(
         "fit_amounts",
         metrics=sorted({restriction.metric for restriction in (*applied_limits(applied), *applied_budgets(applied))}),
         bindings=names,
         headroom=headroom,
         review=review,
+        cost_limits=[need.of for need in unchecked if action_of(need.of.quota) is Action.DENY],
         objections=[*fitting.too_fast(review), *objections(review)],
         has_bindings=bool(bindings),
         **await _verdict(visit, needs, fitting.refusing_budgets(review, headroom)),
