@@ -21,6 +21,7 @@ async def unused_rows(session: Session, bills: Sequence[Bill], word: str) -> lis
     if not found:
         raise ConsoleError(
             f"No quota that limits {word} was found for this period. "
+            "A new quota appears on the day after its creation. "
             "Choose all quotas with -A, or one and its children with --quota NAMESPACE/NAME."
         )
     metric = found[0].metric

@@ -4,37 +4,44 @@ The average is the quota's spending on the bill, such as its GPU hours, divided 
 are left out, because they usually concern another period. The limits come from the UsageReport, so the result also
 has the quotas that used nothing, which aren't on the bill.
 
-A quota that was created during the period is averaged over its own lifetime, or else a new team would look idle.
+A quota that was created during the period is averaged from its first whole day, or else a new team would look idle.
+The day of its creation is left out, because the bill gives it all that its namespaces spent on that day.
 But the bill knows quotas by name, and a quota may have been recreated, for example from a backup. So if its name
 has spending from before the first of the period's new quotas was created, the whole period counts.
+
+The limit leaves out grants with an end date, since nobody needs to take those back.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
+from math import ceil
 from typing import Final
 
 from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, canonical_name, counts_as
 from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.usagereport import RawLimit
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import dict_at, text_at
 from quotaapi.console.client.calls import if_readable
 from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.readers.bills import read_bill, scope_of
 from quotaapi.console.readers.division import in_tree_order
-from quotaapi.console.readers.quota_reader import Asker
+from quotaapi.console.readers.quota_reader import Asker, requests_for
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
+from quotaapi.console.text.names import quota_name_of
 
 _SCARCEST_FIRST: Final = (*ACCELERATORS, "gpu", "requests.cpu", "cpu", "requests.memory", "memory")
 _HOUR: Final = timedelta(hours=1)
+_DAY: Final = timedelta(days=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,17 +87,10 @@ async def read_unused(asker: Asker, bill: Bill, wanted: str = "") -> UnusedQuota
     metrics = [metric for metric in _SCARCEST_FIRST if metric in limited] + sorted(limited.difference(_SCARCEST_FIRST))
     metric = wanted if wanted in limited else next((name for name in metrics if counts_as(name, wanted)), metrics[0])
     unit = usage.units.get(metric) or PlainUnit.of(metric)
-    limits = {row.name: limit for row in usage.rows if (limit := _limits(row).get(metric))}
-    spent = {row.name: int(row.spent.get(metric, 0)) for row in bill.rows if not row.correction}
-    hours = await _hours(asker, bill, (row for row in usage.rows if row.name in limits))
-    quotas = {
-        name: QuotaUse(
-            average=unit.rounded(round(spent.get(name, 0) / hours[name])),
-            limit=nanos_of(limit["hard"]),
-        )
-        for name, limit in limits.items()
-        if hours[name] > 0
-    }
+    rows = [row for row in usage.rows if metric in _limits(row)]
+    averages = await _averages(asker, bill, rows, metric)
+    limits = await _lasting_limits(asker, rows, metric)
+    quotas = {name: QuotaUse(unit.rounded(average), limits[name]) for name, average in averages.items()}
     parents = {row.name: "/".join(parent_of(row.body.get("quota")) or ()) for row in usage.rows}
     return UnusedQuota(metric, unit, metrics, with_children(quotas, parents))
 
@@ -117,19 +117,64 @@ def _limits(row: UsageRow) -> dict[str, RawLimit]:
     return {canonical_name(limit["metric"]): limit for limit in limits}
 
 
-async def _hours(asker: Asker, bill: Bill, quotas: Iterable[UsageRow]) -> dict[str, float]:
-    """Returns how long each quota existed during a bill's period. It is negative for those that came later."""
-    first = max(bill.period.first, bill.today - timedelta(KEPT_DAYS))
-    start = datetime.combine(first, time(), UTC)
-    last = min(bill.period.last, bill.today)
-    end = min(datetime.combine(last + timedelta(1), time(), UTC), bill.as_of)
+async def _lasting_limits(asker: Asker, quotas: Sequence[UsageRow], metric: str) -> dict[str, int]:
+    """Returns each quota's limit in nanos, with only the grants that are known to have no end date."""
+    granted = {row.name: int(nanos_of(_limits(row)[metric].get("granted", "0"))) for row in quotas}
+    requests = await requests_for(asker, [row.body["quota"] for row in quotas if granted[row.name]])
+    lasting: Counter[str] = Counter()
+    for request in filter(is_granted, requests or ()):
+        terms = dict_at(request, "status", "granted")
+        for name, amount in dict_at(terms, "metrics").items():
+            if canonical_name(name) == metric and "expirationTime" not in terms:
+                lasting[quota_name_of(request)] += int(nanos_of(amount))
+    return {
+        row.name: int(nanos_of(_limits(row)[metric]["hard"])) - max(granted[row.name] - lasting[row.name], 0)
+        for row in quotas
+    }
+
+
+async def _averages(asker: Asker, bill: Bill, quotas: Iterable[UsageRow], metric: str) -> dict[str, int]:
+    """Returns each quota's average usage in nanos. A quota whose first whole day hasn't begun is left out."""
+    days = DayRange(max(bill.period.first, bill.today - timedelta(KEPT_DAYS)), min(bill.period.last, bill.today))
+    end = min(_midnight(days.last + _DAY), bill.as_of)
+    spent = _spent(bill, metric)
+    by_first_day = defaultdict[date, list[str]](list)
+    for name, day in (await _first_days(asker, bill, quotas, days)).items():
+        if _midnight(day) < end:
+            by_first_day[day].append(name)
+    averages: dict[str, int] = {}
+    for day, names in by_first_day.items():
+        before = Counter[str]()
+        if day > days.first:
+            # Usually only one quota was created on a day, and its own bill is much cheaper to read.
+            scope = replace(bill, quota=names[0]) if len(names) == 1 and not bill.quota else bill
+            before = _spent(await _part_of(asker, scope, DayRange(days.first, day - _DAY)), metric)
+        hours = (end - _midnight(day)) / _HOUR
+        averages |= {name: round((spent[name] - before[name]) / hours) for name in names}
+    return averages
+
+
+async def _first_days(asker: Asker, bill: Bill, quotas: Iterable[UsageRow], days: DayRange) -> dict[str, date]:
+    """Returns the day on which each quota's average begins. It can be later than the last of the `days`."""
+    start = _midnight(days.first)
     since = {
         row.name: max(start, parse_rfc3339(text_at(row.body, "quota", "metadata", "creationTimestamp")))
         for row in quotas
     }
-    if newer := {name for name, created in since.items() if created.date() > first}:
-        day_before = min(since[name] for name in newer).date() - timedelta(1)
-        query = replace(scope_of(bill), period=DayRange(first, min(day_before, last)), group_by=BY_QUOTA)
-        earlier = await read_bill(asker, query, past=True)
+    if newer := {name for name, created in since.items() if created.date() > days.first}:
+        day_before = min(since[name] for name in newer).date() - _DAY
+        earlier = await _part_of(asker, bill, DayRange(days.first, min(day_before, days.last)))
         since |= {row.name: start for row in earlier.rows if row.name in newer}
-    return {name: (end - created) / _HOUR for name, created in since.items()}
+    return {name: days.first + timedelta(ceil((created - start) / _DAY)) for name, created in since.items()}
+
+
+async def _part_of(asker: Asker, bill: Bill, days: DayRange) -> Bill:
+    return await read_bill(asker, replace(scope_of(bill), period=days, group_by=BY_QUOTA), past=True)
+
+
+def _spent(bill: Bill, metric: str) -> Counter[str]:
+    return Counter({row.name: int(row.spent.get(metric, 0)) for row in bill.rows if not row.correction})
+
+
+def _midnight(day: date) -> datetime:
+    return datetime.combine(day, time(), UTC)

@@ -23,6 +23,7 @@ async def team(metered: MeteredCluster) -> str:
     """A namespace that uses one of its two pods, in a cluster with two nodes."""
     for name in ("a", "b"):
         node = a_core("Node", name, status={"allocatable": {"cpu": "1500m", "memory": "2Gi"}})
+        node["spec"] = {"unschedulable": True}  # Cordoned nodes count too, as the guide to capacity says.
         await metered.kube.request("POST", "/api/v1/nodes", node)
     namespace = await metered.namespace({"pods": "2"})
     await metered.start_meter("--reservation-timeout=1s")

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_request
 from tests.helpers.ui.installation import ADMIN, Installation
 from tests.helpers.ui.reader import Reader
 from tests.helpers.ui.team_setup import GPU, MEMBER, company
@@ -40,3 +41,23 @@ def test_a_request_for_a_higher_limit_on_cost_says_per_hour(site) -> None:
 
     for selector in ("dd", ".increase", "label"):
         approval.shows(selector, "per hour")
+
+
+def unused_gpus(site: Installation, period: str = "month=2090-11") -> dict[str, tuple[str | None, ...]]:
+    rows = Reader(site.url, ADMIN, f"/bill?by=quota&{period}").rows()
+    return {row["Quota"]: tuple(map(row.get, ("Average", "Limit", "Unused"))) for row in rows}
+
+
+def test_an_average_leaves_out_what_ran_before_the_quota_was_created(site) -> None:
+    assert unused_gpus(site)["research/vision"] == ("8", "16", "8")
+    assert unused_gpus(site, "from=2090-11-01&to=2090-11-01")["research/vision"] == (None, None, None)
+
+
+def test_a_grant_that_expires_is_not_unused_quota(site) -> None:
+    for name, gpus, until in (("deadline", "12", "2090-11-12T00:00:00Z"), ("lasting", "2", None)):
+        request = a_request(name=name, namespace="speech", metrics={GPU: gpus}, until=until)
+        request["spec"]["quotaRef"] = {"namespace": "research", "name": "speech"}
+        site.have(request)
+        site.api("PUT", f"namespaces/speech/quotarequests/{name}/approval", {"decision": "Grant"}).raise_for_status()
+
+    assert unused_gpus(site)["research/speech"] == ("8", "10", "2")
