@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_request
+from tests.helpers.objects.builders import a_request, an_object
 from tests.helpers.ui.installation import ADMIN, Installation
 from tests.helpers.ui.reader import Reader
 from tests.helpers.ui.team_setup import GPU, MEMBER, company
@@ -61,3 +61,34 @@ def test_a_grant_that_expires_is_not_unused_quota(site) -> None:
         site.api("PUT", f"namespaces/speech/quotarequests/{name}/approval", {"decision": "Grant"}).raise_for_status()
 
     assert unused_gpus(site)["research/speech"] == ("8", "10", "2")
+
+
+def test_the_shares_add_up_after_a_credit(site) -> None:
+    spec = {"namespace": "shop", "date": "2090-11", "metrics": {"cost": "-3000"}, "reason": "An outage"}
+    site.api("POST", "corrections", an_object("Correction", name="outage", spec=spec)).raise_for_status()
+
+    shares = [row["Share"] for row in Reader(site.url, ADMIN, "/bill").rows()]
+
+    assert sum(int(share[:-1]) for share in shares if share.endswith("%")) == 100
+
+
+@pytest.mark.parametrize(
+    ("answer", "refunded"),
+    [
+        ({"Only the namespace": "on"}, ["speech"]),
+        ({"Namespace or quota": "research/speech"}, ["speech", "speech-prod"]),
+    ],
+)
+def test_a_refund_asks_whether_a_name_means_the_namespace_or_the_quota(site, answer, refunded) -> None:
+    day = f"2090-11-0{2 + len(refunded)}"
+    page = Reader(site.url, ADMIN, f"/bill/correction?namespace=speech&date={day}")
+    page.fill({"Type": "refund", "Reason": "An outage"})
+    page.press("Review the correction")
+    assert "research/speech" in page.error_at("Namespace or quota")
+
+    page.fill(answer)
+    page.press("Review the correction")
+    page.press("Add the correction")
+
+    corrections = site.api("GET", f"corrections?fieldSelector=spec.date={day}").json()["items"]
+    assert sorted(correction["spec"]["namespace"] for correction in corrections) == refunded

@@ -252,18 +252,23 @@ def summed_column(
 def share_column(column: TableColumn[T], rows: Sequence[T]) -> list[TableColumn[T]]:
     """Returns a "Share" column, which shows each row's percentage of the total of `column`.
 
+    Credits have no share, and don't lower the total, so the shares add up to 100.
     The result is a list with that one column, or an empty list if `column` has no total.
     """
     summed = column.sum
     if summed is None or summed.total <= 0:
         return []
-    largest = max(map(summed.amount, rows), default=0)
+    amounts = [max(summed.amount(row), 0) for row in rows]
+    total = summed.total - sum(min(summed.amount(row), 0) for row in rows)
+    largest = max(amounts, default=0)
+    rounded = rounded_parts([100 * amount for amount in amounts], total)
+    whole_percents = {id(row): share // total for row, share in zip(rows, rounded, strict=True)}
 
     def cell(row: T) -> Cell:
-        percent = 100 * summed.amount(row) / summed.total
+        percent = 100 * summed.amount(row) / total
         if percent <= 0:
             return Cell()
-        text = f"{percent:.0f}%" if percent >= 1 else "<1%"
+        text = f"{whole_percents[id(row)]}%" if percent >= 1 else "<1%"
         bar = round(100 * summed.amount(row) / largest, 1)
         return Cell(text, round(Decimal(percent), 2), bar=bar)
 

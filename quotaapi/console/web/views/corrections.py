@@ -116,6 +116,8 @@ async def _specs(visit: Visit, bill: Bill | None) -> list[Object]:
     if (is_unbilled or "/" in namespaces[0]) and (days := _days(form)):
         bill = await _quota_bill(visit, namespaces[0], days)
         namespaces = [row.name for row in bill.listed_rows if not row.correction]
+    elif bill and form.get("more.direction") == "refund" and not form.get("more.onlyNamespace"):
+        await _require_one_meaning(visit, bill)
     forms = [{**form, "spec.namespace": namespace} for namespace in namespaces]
     if form.get("more.direction") != "refund":
         if len(forms) != 1:
@@ -130,6 +132,23 @@ async def _specs(visit: Visit, bill: Bill | None) -> list[Object]:
 
 def _wrong_name(message: str) -> ConsoleError:
     return ConsoleError.at("spec.namespace", message)
+
+
+async def _require_one_meaning(visit: Visit, bill: Bill) -> None:
+    """Raises ConsoleError if a quota with other namespaces has the same name as the namespace of a bill.
+
+    The form then gets a checkbox with which the user can choose the namespace.
+    """
+    for quota in await _billed_quotas(visit, bill.period):
+        owner, _, name = quota.partition("/")
+        if name == bill.namespace:
+            of_quota = await read_bill(visit, BillQuery(bill.period, quota=(owner, name)))
+            if any(row.name != name for row in of_quota.listed_rows):
+                visit.form["more.onlyNamespace"] = ""
+                raise _wrong_name(
+                    f"Do you mean the namespace or the quota? To refund all of the quota's namespaces, enter {quota}. "
+                    "Otherwise, select “Only the namespace”."
+                )
 
 
 async def _quota_bill(visit: Visit, name: str, days: DayRange) -> Bill:
