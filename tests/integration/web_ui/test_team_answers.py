@@ -6,7 +6,8 @@ import pytest
 
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_request, an_object
-from tests.helpers.ui.installation import ADMIN, Installation
+from tests.helpers.ui.installation import ADMIN, OPERATOR, Installation
+from tests.helpers.ui.notices import EFFECT
 from tests.helpers.ui.reader import Reader
 from tests.helpers.ui.team_setup import GPU, MEMBER, company
 
@@ -92,3 +93,19 @@ def test_a_refund_asks_whether_a_name_means_the_namespace_or_the_quota(site, ans
 
     corrections = site.api("GET", f"corrections?fieldSelector=spec.date={day}").json()["items"]
     assert sorted(correction["spec"]["namespace"] for correction in corrections) == refunded
+
+
+@pytest.mark.parametrize(("user", "fact"), [(ADMIN, "vision-prod"), (OPERATOR, "list namespaces")])
+def test_a_new_quota_previews_its_namespaces_or_says_why_it_cannot(site, user: str, fact: str) -> None:
+    page = Reader(site.url, site.user(user), "/quotas/new")
+
+    page.submit(
+        {
+            "metadata.namespace": "company",
+            "metadata.name": "new",
+            "spec.namespaceSelector": "team=vision",
+            "spec.metrics[pods]": "9",
+        }
+    )
+
+    page.shows(EFFECT, fact)

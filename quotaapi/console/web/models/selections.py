@@ -33,7 +33,7 @@ def preview(selector: Object, before: Object | None, namespaces: Namespaces | No
     if namespaces is None:
         labels = str(LabelSelector.of_object(selector))
         which = f"the namespaces with the labels {labels}" if labels else "all namespaces"
-        return [f"It selects {which}. You can see which ones after you save it."]
+        return [f"It selects {which}. You may not list namespaces, so you can only see which ones after you save it."]
     now = selected(selector, namespaces)
     count = f"{len(now)} namespace{'s' * (len(now) != 1)}"
     found = [f"It selects {count}: {some_names(now, MAX_NAMED)}." if now else "It doesn't select any namespace."]
