@@ -94,9 +94,9 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     # A deliberate Warn comes last, so that the reason names any fault that would remain after switching to Deny.
     found.sort(key=lambda verdict: verdict.reason in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS, METERED))
     for status in ("False", "Unknown"):
-        if worst := [verdict for verdict in found if verdict.status == status][:MAX_NAMED]:
-            return worst[0]._replace(message="; ".join(verdict.message for verdict in worst))
-    said = [verdict.message for verdict in found][:MAX_NAMED]
+        if worst := [verdict for verdict in found if verdict.status == status]:
+            return worst[0]._replace(message="; ".join(_messages(worst)))
+    said = _messages(found)
     if meters:
         names = some_names([meter.name for meter in meters])
         said.insert(0, f"API requests that exceed a limit are refused by these Meters: {names}")
@@ -105,6 +105,13 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         said.append(f"only {users} are known to count against {some_names(uncharged)}")
     reason = found[0].reason if found else METERED if meters else NO_METER_NEEDED
     return Verdict("True", reason, "; ".join(said))
+
+
+def _messages(verdicts: Sequence[Verdict]) -> list[str]:
+    """Returns the first messages, followed by the number of any others."""
+    messages = [verdict.message for verdict in verdicts[:MAX_NAMED]]
+    more = len(verdicts) - MAX_NAMED
+    return [*messages, f"and {more} more"] if more > 0 else messages
 
 
 def why_unenforced(quota: Object, metric: str, namespaces: Mapping[str, Object] | None, metering: Metering) -> str:

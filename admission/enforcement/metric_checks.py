@@ -30,18 +30,21 @@ def uncharged_metrics(metrics: Sequence[str], metering: Metering) -> Iterator[Ve
     includes advice on fixing it.
     """
     missing: dict[str, list[str]] = {}
+    by_correction: dict[str, list[str]] = {}
     for metric in metrics:
         if name := meter_for(metric):
             missing.setdefault(name, []).append(metric)
         elif correction := correction_of(metric, metering):
-            yield Verdict("False", "NothingCharges", f"nothing counts {metric}: {correction}")
-    for name, needing in missing.items():
-        message = f"no Meter counts {some_names(needing)}: create the Meter {name}"
-        yield Verdict(
-            "False",
-            "NoMeter",
-            f"{message} (for examples, see hack/meter-catalog in the quotaapi repository)",
+            by_correction.setdefault(correction, []).append(metric)
+    for correction, uncounted in by_correction.items():
+        yield Verdict("False", "NothingCharges", f"nothing counts {some_names(uncounted)}: {correction}")
+    if missing:
+        needing = [metric for group in missing.values() for metric in group]
+        message = (
+            f"no Meter counts {some_names(needing)}: create the Meter{'s' * (len(missing) > 1)} {some_names(missing)} "
+            "(for examples, see hack/meter-catalog in the quotaapi repository)"
         )
+        yield Verdict("False", "NoMeter", message)
 
 
 def uncounted_devices(

@@ -198,3 +198,20 @@ def test_a_members_trouble_only_affects_the_quotas_under_which_it_has_claims(rea
     assert judged(state_in(west))[:2] == verdict
     west["status"]["clusterUID"] = HUB_UID
     assert judged(state_in(east, west), "east")[:2] == verdict
+
+
+@pytest.mark.parametrize(
+    ("pattern", "hint"),
+    [
+        ("count/kind{}s.example.com", "hack/meter-catalog"),
+        ("requests.kubernetes.io/thing-{}", "remove this limit"),
+        ("nvidia.com/card-{}", "use requests.nvidia.com/card-0"),
+    ],
+)
+def test_fifteen_uncounted_metrics_get_each_hint_once_and_none_is_hidden(pattern: str, hint: str) -> None:
+    quota = a_quota(scope="shared", metrics={pattern.format(number): "1" for number in range(15)}, selects={})
+
+    message = judge(quota, {}, Metering({}, has_profiles=False, now=datetime.now(UTC))).message
+
+    assert message.count(hint) == 1
+    assert "and 5 more" in message
