@@ -62,7 +62,7 @@ class NamespaceResolver(Protocol):
         """Returns the newest selectors and parents that this replica knows. Raises Unavailable."""
 
 
-async def _no_bound_spending(_namespace: str, _day: date) -> Sequence[Record]:
+async def _no_records(_namespace: str, _day: date) -> Sequence[Record]:
     return ()
 
 
@@ -78,7 +78,7 @@ class Dependencies:
     dry runs, and it must not block.
 
     `bound_spending` returns the ledgers and history records of a namespace's spending under quotas with bindings, for
-    the month that contains a day.
+    the month that contains a day. `month_corrections` returns the namespace's Corrections for that whole month.
     """
 
     references: ReferenceIndex
@@ -89,7 +89,8 @@ class Dependencies:
     is_priced: Callable[[str], bool] = lambda _metric: False
     max_claims: int = 0
     record_refusal: Callable[[Attributes, Excess], None] = lambda _attributes, _excess: None
-    bound_spending: Callable[[str, date], Awaitable[Sequence[Record]]] = _no_bound_spending
+    bound_spending: Callable[[str, date], Awaitable[Sequence[Record]]] = _no_records
+    month_corrections: Callable[[str, date], Awaitable[Sequence[Record]]] = _no_records
 
 
 @valueclass

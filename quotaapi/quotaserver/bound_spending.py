@@ -1,9 +1,10 @@
-"""Looks up what a namespace has spent under quotas with bindings, so that a Correction can find those quotas."""
+"""Looks up what a Correction needs beforehand: the spending under quotas with bindings, and earlier Corrections."""
 
 from datetime import date
 
 from apis.garden.storage_keys import idle_spending_prefix, month_key, resource_prefix
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
+from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta.storage.record import Record
 from storage.interface import Backend
 from storage.paging import read_pages
@@ -23,4 +24,19 @@ async def read_bound_spending(backend: Backend, namespace: str, month: date) -> 
     ):
         async for page in read_pages(backend, prefix, revision=revision):
             found += page
+    return found
+
+
+async def read_month_corrections(backend: Backend, namespace: str, month: date) -> list[Record]:
+    """Returns the Corrections for a namespace's whole month, but not those for its days. Raises storage errors.
+
+    They come from etcd, because the watch cache may still lack one that has just been created.
+    """
+    revision = await backend.current_revision()
+    found: list[Record] = []
+    async for page in read_pages(backend, resource_prefix(CORRECTION.plural), revision=revision):
+        for record in page:
+            spec = record.object()["spec"]
+            if (spec["namespace"], spec["date"]) == (namespace, f"{month:%Y-%m}"):
+                found.append(record)
     return found

@@ -37,7 +37,7 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions
 from quotaapi.quotaserver.admission_plugins import build_plugins
-from quotaapi.quotaserver.bound_spending import read_bound_spending
+from quotaapi.quotaserver.bound_spending import read_bound_spending, read_month_corrections
 from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
 from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
@@ -138,6 +138,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         max_claims=config.max_claims_per_namespace,
         record_refusal=recorder.record,
         bound_spending=partial(read_bound_spending, server.storage.store),
+        month_corrections=partial(read_month_corrections, server.storage.store),
     )
     evaluator = _evaluator(config, server, dependencies, views)
     quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)

@@ -4,10 +4,10 @@ This module does no I/O.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from datetime import date, timedelta
 
-from admission.quota.history.bookings import AccountEntry, Amounts, CorrectedMonth, Entries, negated
+from admission.quota.history.bookings import AccountEntry, Amounts, Booking, CorrectedMonth, Entries, negated
 from admission.quota.history.month_records import days_in
 from admission.quota.history.spending_history import account_of, books_of
 from admission.quota.model.books import Day, Owners
@@ -101,9 +101,10 @@ class CorrectedDays:
         }
         return AccountEntry(spent, self.owners()[account][-1])
 
-    def shares(self, entries: Entries) -> tuple[Entries, ...]:
+    def shares(self, entries: Entries, earlier: Sequence[Booking]) -> tuple[Entries, ...]:
         """Divides a Correction among the owners of the corrected days, in proportion to what each was billed.
 
+        `earlier` has the Corrections for the whole month, which change how much each owner can be credited.
         Returns no shares if the owners never changed.
         """
         stretches = self._stretches(entries)
@@ -113,9 +114,25 @@ class CorrectedDays:
         for account, entry in entries.items():
             numbers = [number for number, stretch in enumerate(stretches) if account in stretch]
             billed = [stretches[number][account] for number in numbers]
+            booked = [
+                share[account]
+                for booking in earlier
+                for share in booking.shares or [booking.accounts]
+                if account in share
+            ]
+            billed = _still_billed(billed, booked, {metric for metric, amount in entry.spent.items() if amount < 0})
             for number, share in zip(numbers, _divided(entry.spent, billed), strict=True):
                 shares[number][account] = share
         return tuple(shares)
+
+    def division_errors(self, amounts: Amounts, earlier: Sequence[Booking]) -> Iterator[FieldError]:
+        """Yields an error for a credit if `earlier`, which was read before the transaction, is out of date."""
+        unknown = self.earlier.sums.get(self.namespace, {}).get(self._month, {})
+        for booking in earlier:
+            unknown = added(unknown, negated(booking.accounts[self.namespace].spent))
+        if any(amount < 0 and unknown.get(metric) for metric, amount in amounts.items()):
+            detail = "has several owners, and has just had another correction; try again, or credit single days"
+            yield field_errors.invalid("spec.date", self._when, detail)
 
     def _stretches(self, accounts: Iterable[str]) -> list[dict[str, AccountEntry]]:
         """Returns the accounts' spending for each stretch of corrected days in which no account changed its owners."""
@@ -184,6 +201,22 @@ class CorrectedDays:
 
 def _are_same(first: Owners, second: Owners) -> bool:
     return set(first.quotas) == set(second.quotas) and first.labels == second.labels
+
+
+def _still_billed(
+    billed: Sequence[AccountEntry], booked: Iterable[AccountEntry], metrics: Container[str]
+) -> list[AccountEntry]:
+    """Adds earlier Corrections of some metrics to the entries with the same owners. No result is below zero."""
+    net = [entry.spent for entry in billed]
+    for correction in booked:
+        if numbers := [number for number, entry in enumerate(billed) if _are_same(entry.owners, correction.owners)]:
+            amounts = {metric: amount for metric, amount in correction.spent.items() if metric in metrics}
+            for number, share in zip(numbers, _divided(amounts, [billed[number] for number in numbers]), strict=True):
+                net[number] = added(net[number], share.spent)
+    return [
+        AccountEntry({metric: amount for metric, amount in amounts.items() if amount > 0}, entry.owners)
+        for amounts, entry in zip(net, billed, strict=True)
+    ]
 
 
 def _divided(amounts: Amounts, billed: Sequence[AccountEntry]) -> Iterator[AccountEntry]:

@@ -3,8 +3,9 @@
 **A past day never changes.** A Correction is *booked* on the day on which it is created, and appears on that day's
 bill. Its `spec.date` only says which day or month was wrong. That time limits the size of a credit, and provides the
 *owners*: the quotas and labels that the Correction is attributed to. They are copied into the Correction's `Booking`.
-If the owners changed within a month, each gets a share in proportion to what it was billed. So a full refund leaves
-every quota and label at zero. A charge needs no spending, because a gap leaves none.
+If the owners changed within a month, each gets a share in proportion to what it was billed. For a credit, that
+includes its shares of earlier Corrections, so a full refund leaves every quota and label at zero.
+A charge needs no spending, because a gap leaves none.
 
 **People know rounded amounts.** A credit of 463.31 for a spending of 463.3096 is a full refund, and books 463.3096.
 
@@ -107,23 +108,27 @@ class CorrectionChange(_BookingChange):
     """Creates a Correction without `spec.undoes`. Call `look_up` or `use` before it is evaluated."""
 
     _bound: Sequence[Record] = ()
+    _month_bookings: Sequence[Booking] = ()
     _now_millis = 0
     _current = Selection("")
 
     async def look_up(self, dependencies: Dependencies) -> None:
-        """Reads the namespace's spending under quotas with bindings, and its owners. Raises storage errors."""
+        """Reads what a transaction can't search for, and the namespace's owners. Raises storage errors."""
         if found := await dependencies.namespaces.for_write(self._spec["namespace"], creates=False, again=True):
             self._current = found.selection
-        first, _ = days_of(self._spec["date"])
+        first, last = days_of(self._spec["date"])
+        is_month_credit = first < last and min(amounts_of(self._correction).values()) < 0
+        earlier = await dependencies.month_corrections(self._spec["namespace"], first) if is_month_credit else ()
         now_millis = millis_of(dependencies.clock())
-        self.use(await dependencies.bound_spending(self._spec["namespace"], first), now_millis)
+        self.use(await dependencies.bound_spending(self._spec["namespace"], first), earlier, now_millis)
 
-    def use(self, bound: Sequence[Record], now_millis: int) -> None:
-        """Sets the result of `Dependencies.bound_spending`, and the time up to which spending can be corrected.
+    def use(self, bound: Sequence[Record], month_corrections: Sequence[Record], now_millis: int) -> None:
+        """Sets the results of the lookups in `Dependencies`, and the time up to which spending can be corrected.
 
         The time is fixed so that `required_keys` and `apply` find the same days, and therefore the same quotas.
         """
         self._bound = bound
+        self._month_bookings = list(map(Booking.of_record, month_corrections))
         self._now_millis = now_millis
 
     def required_keys(self, known: Mapping[str, Snapshot], /) -> RequiredKeys:
@@ -152,7 +157,9 @@ class CorrectionChange(_BookingChange):
             if account == days.namespace or any(quota.name in quotas for owners in of_days for quota in owners.quotas)
         }
         self._refuse((*days.date_errors(amounts_of(self._correction)), *self._quota_errors(balances, quotas)))
-        shares = days.shares(accounts)
+        shares = days.shares(accounts, self._month_bookings)
+        if shares:
+            self._refuse(days.division_errors(amounts_of(self._correction), self._month_bookings))
         self.warnings = tuple(self._warnings(days, is_divided=bool(shares)))
         selection = balances.namespace_ledger(days.namespace).selection
         spent_on = [day.date for day in days.days(days.namespace)]

@@ -3,6 +3,7 @@
 import itertools
 from collections.abc import Collection
 from datetime import UTC, date, datetime
+from operator import itemgetter
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.interface import ObjectWrite
@@ -169,7 +170,16 @@ class QuotaSimulator:
             within = f"/{write.attributes.obj['spec']['namespace']}/"
             prefixes = (DAYS, IDLE_SPENDING, resource_prefix("quotausages"))
             bound = [record for key, record in self.records.items() if key.startswith(prefixes) and within in key]
-            change.use(bound, millis_of(self.now))
+            subject = itemgetter("namespace", "date")
+            corrections = (
+                record for key, record in self.records.items() if key.startswith(resource_prefix("corrections"))
+            )
+            earlier = [
+                record
+                for record in corrections
+                if subject(record.object()["spec"]) == subject(write.attributes.obj["spec"])
+            ]
+            change.use(bound, earlier, millis_of(self.now))
         return change
 
     def put(self, obj: Object, *, dry_run: bool = False) -> None:

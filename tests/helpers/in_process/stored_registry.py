@@ -21,7 +21,7 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
-from quotaapi.quotaserver.bound_spending import read_bound_spending
+from quotaapi.quotaserver.bound_spending import read_bound_spending, read_month_corrections
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
@@ -90,6 +90,7 @@ async def a_stored_registry(
         new_uid,
         record_refusal=recorder.record,
         bound_spending=partial(read_bound_spending, backend),
+        month_corrections=partial(read_month_corrections, backend),
     )
     evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS)
     offload = ThreadOffload()

@@ -306,3 +306,19 @@ async def test_a_month_is_credited_to_each_owner_in_proportion(world: World) -> 
     assert await net("quota") == {"a": "0", "child": "0", "b": "0"}
     await create(world, "undo", {"undoes": "half"})
     assert await net("label:team") == {"a": "18", "b": "2"}
+
+
+async def test_a_refund_gives_nothing_to_an_owner_that_was_refunded_before(world: World) -> None:
+    await world.have(budgeted("a"), budgeted("b"))
+    await spend(world, "shop", "120", "a")
+    await create(world, "first", terms("-120", "2026-01"))
+    world.wait(days=1)
+    await world.relabel("shop", team="b")
+    await world.have(a_claim("next", {"cost": "120"}, namespace="shop", binding=None))
+    world.wait(hours=1)
+
+    assert budgets(await create(world, "second", terms("-120", "2026-01"))) == {"b": ("120", "0")}
+
+    rows = (await world.bill("groupBy=label:team"))["rows"]
+    assert {row["name"]: row["net"]["cost"] for row in rows if "net" in row} == {"a": "0", "b": "0"}
+    assert [row["name"] for row in rows if "correction" in row] == ["a", "b"]
