@@ -20,7 +20,7 @@ class Rights(Protocol):
 
 class ReferenceChecker(Rights, Protocol):
     async def secret_exists(self, namespace: str, name: str, *, cached: bool = False) -> bool | None:
-        """Returns whether a Secret exists, or None on a stand-alone server, which has no access to Secrets.
+        """Returns whether a Secret exists, or None if the server isn't permitted to read it.
 
         If `cached` is set, the answer may be outdated.
         """

@@ -13,7 +13,8 @@ import yaml
 
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
-from quotaapi.cli.register.objects import ServiceLocation, registration
+from quotaapi.cli.register.objects import NAME, ServiceLocation, registration
+from quotaapi.cli.register.roles import secret_reader_binding
 
 CHART = Path(__file__).parent / "helm-chart"
 README = CHART / "README.md"
@@ -23,14 +24,13 @@ _HEADING = "| value | default | meaning |\n| --- | --- | --- |\n"
 _NOTICE = "{{- /* Generated from quotaapi/cli/register by `python -m hack.generate_chart`. Do not edit. */}}\n"
 _KEY = re.compile(r"( *)(\w+):")
 _NAMESPACE = "RELEASE_NAMESPACE"
-_CONDITIONS = {"quotaapi:secret-reader": ".Values.readSecrets"}
-"""The names of the optional objects, and the values that turn them on."""
 
 
 def generated_files() -> dict[Path, str]:
     """Returns the text that each generated file should have."""
     objects = registration(ServiceLocation(_NAMESPACE), b"")
     templates = [_template(obj) for obj in objects if obj["kind"] not in ("Namespace", "APIService")]
+    templates += ["{{- if .Values.readSecrets }}\n", _template(secret_reader_binding(NAME, _NAMESPACE)), "{{- end }}\n"]
     on_the_hub = "{{- if not .Values.hub.url }}\n" + "".join(templates) + "{{- end }}\n"
     return {TEMPLATE: _NOTICE + on_the_hub, README: _readme()}
 
@@ -41,10 +41,7 @@ def _template(obj: Object) -> str:
     text = "---\n" + yaml.safe_dump({**obj, "metadata": metadata}, sort_keys=False)
     include = '{{- include "quotaapi.labels" (list $' + labels + ") | nindent 2 }}"
     text = text.replace("\nmetadata:\n", f"\nmetadata:\n  {include}\n")
-    text = text.replace(_NAMESPACE, "{{ .Release.Namespace }}")
-    if condition := _CONDITIONS.get(metadata["name"]):
-        return "{{- if " + condition + " }}\n" + text + "{{- end }}\n"
-    return text
+    return text.replace(_NAMESPACE, "{{ .Release.Namespace }}")
 
 
 def _readme() -> str:

@@ -145,8 +145,8 @@ separateNodes: false
 # PriorityClass of the servers, the meter and etcd. A tenant's pod with a higher priority can preempt them.
 priorityClassName: system-cluster-critical
 
-# Allow the servers to read Secrets, which [only Gardener's bindings need](docs/reference/security.md#the-charts-permissions).
-readSecrets: true
+# Allow the servers to get any Secret, so that they can [check that a binding's Secret exists](docs/gardener/accounts.md#the-secret).
+readSecrets: false
 
 # Create NetworkPolicies that restrict traffic to and from the servers, the meter, etcd and the web UI.
 networkPolicy: true

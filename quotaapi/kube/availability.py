@@ -8,7 +8,7 @@ from apis.meta import errors
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeUnavailable, NotFound, Refused
-from quotaapi.kube.kube_api import RETRY_SECONDS, UNAVAILABLE, ClusterUnavailable, KubeResponse
+from quotaapi.kube.kube_api import RETRY_SECONDS, UNAVAILABLE, ClusterUnavailable, KubeResponse, ReadForbidden
 
 _log = logging.getLogger(__name__)
 
@@ -50,11 +50,7 @@ class MonitoredKubeApi:
         except NotFound:
             return None
         except Forbidden as error:
-            message = (
-                f"quotaapi's servers lack the permission to read {path}: ask an administrator to check "
-                "their roles, and for a Secret, the Helm value readSecrets"
-            )
-            raise _undecided(str(error), message) from error
+            raise ReadForbidden(path) from error
         except Refused as error:
             raise _undecided(str(error)) from error
 
@@ -83,11 +79,11 @@ class MonitoredKubeApi:
         return response.body
 
 
-def _undecided(cause: str, message: str = UNAVAILABLE) -> errors.StatusError:
+def _undecided(cause: str) -> errors.StatusError:
     """Returns the 503 error that the client gets if kube-apiserver's response is unusable. Also logs `cause`.
 
     The error is deliberately not a ClusterUnavailable. `ReviewCache` treats that class as an outage, and
     would keep using an expired authentication or authorization decision.
     """
     _log.warning("kube-apiserver did not decide: %s", cause)
-    return errors.service_unavailable(message, RETRY_SECONDS)
+    return errors.service_unavailable(UNAVAILABLE, RETRY_SECONDS)

@@ -58,15 +58,23 @@ class ClusterUnavailable(errors.StatusError):
         super().__init__(503, "ServiceUnavailable", UNAVAILABLE, retry_after_seconds=RETRY_SECONDS)
 
 
+class ReadForbidden(errors.StatusError):
+    """A 503 error, raised when kube-apiserver responds with 403 to this server's request for an object."""
+
+    def __init__(self, path: str) -> None:
+        message = f"quotaapi's servers lack the permission to read {path}: ask an administrator to check their roles"
+        super().__init__(503, "ServiceUnavailable", message, retry_after_seconds=RETRY_SECONDS)
+
+
 class KubeApi(Protocol):
     """The calls that this server makes to kube-apiserver while it handles a client's request.
 
     If kube-apiserver doesn't respond, both methods raise ClusterUnavailable. If it refuses the call, usually
-    because this server lacks a permission, they raise a plain StatusError. Either way, the client gets a 503.
+    because this server lacks a permission, they raise another StatusError. Either way, the client gets a 503.
     """
 
     async def find(self, path: str, *, accept: str = "application/json") -> Object | None:
-        """Returns the object at `path`, or None if it does not exist."""
+        """Returns the object at `path`, or None if it does not exist. Raises ReadForbidden after a 403."""
 
     async def review(self, path: str, body: Object) -> Object:
         """Creates a review, such as a TokenReview, and returns its `status`."""

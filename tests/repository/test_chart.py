@@ -151,7 +151,7 @@ def test_one_value_turns_on_everything_for_kueue(is_on: bool) -> None:
 def test_the_documented_values_for_production_install_every_part() -> None:
     values = yaml.safe_load(example("docs/tasks/chart.md", "production"))
 
-    everything = rendered({**EVERYTHING, "image": values["image"], "readSecrets": False})
+    everything = rendered({**EVERYTHING, "image": values["image"]})
     assert by_name(helm(values).stdout).keys() == everything.keys()
 
 

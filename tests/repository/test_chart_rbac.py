@@ -74,7 +74,7 @@ def test_writes_to_sensitive_resources_are_limited_by_name(objects: Objects) -> 
     }
 
 
-def test_the_right_to_read_any_secret_can_be_taken_away(objects: Objects) -> None:
+def test_the_right_to_read_any_secret_must_be_asked_for(objects: Objects) -> None:
     def readers(found: Objects) -> list[tuple[str, list[str]]]:
         return [
             (account, rule["verbs"])
@@ -82,8 +82,8 @@ def test_the_right_to_read_any_secret_can_be_taken_away(objects: Objects) -> Non
             if "secrets" in rule.get("resources", ()) and not rule.get("resourceNames")
         ]
 
-    assert readers(objects) == [("quotaapi", ["get"])]
-    assert readers(rendered({**VALUES, "readSecrets": False})) == []
+    assert readers(objects) == []
+    assert readers(rendered({**VALUES, "readSecrets": True})) == [("quotaapi", ["get"])]
 
 
 def test_the_hooks_that_no_diff_shows_can_only_read_meters(objects: Objects) -> None:

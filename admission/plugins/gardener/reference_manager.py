@@ -13,6 +13,9 @@ its usage. If the secret is missing then, the result depends on the binding:
 
 * An ordinary binding had its secret when it was created. The client only gets a warning.
 * A binding with the annotation `ALLOW_MISSING` can be created before its secret. The request is refused.
+
+By default, the server isn't permitted to read secrets. It then assumes that they exist, and tells a binding's author
+so. An outage is different: a request that depends on the answer fails.
 """
 
 from admission.attributes import Attributes
@@ -76,7 +79,16 @@ class ReferenceManager:
             if not await self._may_get(attributes, GROUP, "quotas", quota):
                 raise _unreadable(attributes, "quota")
         becomes_strict = allows_missing(old) and not allows_missing(binding)
-        if (new_secret or becomes_strict) and await self._checker.secret_exists(*secret) is False:
+        if not (new_secret or becomes_strict):
+            return
+        exists = await self._checker.secret_exists(*secret)
+        if exists is None:
+            attributes.warnings.append(
+                f"secretRef.name: the existence of the Secret {'/'.join(secret)} was not checked, because quotaapi's "
+                "servers may not read it. To allow that, set the Helm value readSecrets, or give them the role "
+                "quotaapi:secret-reader"
+            )
+        elif not exists:
             if not allows_missing(binding):
                 raise attributes.invalid(missing_reference("secretRef.name", "Secret", *secret))
             attributes.warnings.append(missing_warning("secretRef.name", "Secret", *secret))

@@ -66,7 +66,6 @@ subjects:
 - kind: ServiceAccount
   name: quotaapi
   namespace: {{ .Release.Namespace }}
-{{- if .Values.readSecrets }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -80,23 +79,6 @@ rules:
   - secrets
   verbs:
   - get
-{{- end }}
-{{- if .Values.readSecrets }}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata:
-  {{- include "quotaapi.labels" (list $) | nindent 2 }}
-  name: quotaapi:secret-reader
-roleRef:
-  apiGroup: rbac.authorization.k8s.io
-  kind: ClusterRole
-  name: quotaapi:secret-reader
-subjects:
-- kind: ServiceAccount
-  name: quotaapi
-  namespace: {{ .Release.Namespace }}
-{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -530,4 +512,20 @@ spec:
   - name: https
     port: 443
     targetPort: https
+{{- if .Values.readSecrets }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  {{- include "quotaapi.labels" (list $) | nindent 2 }}
+  name: quotaapi:secret-reader
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: quotaapi:secret-reader
+subjects:
+- kind: ServiceAccount
+  name: quotaapi
+  namespace: {{ .Release.Namespace }}
+{{- end }}
 {{- end }}

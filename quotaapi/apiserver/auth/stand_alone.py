@@ -45,7 +45,7 @@ class AllowAuthenticated:
 class UncheckedReferences:
     """The `ReferenceChecker` of a stand-alone server. It lets any authenticated user refer to any object.
 
-    Without a cluster, it can't tell whether a secret exists, so `secret_exists` returns None.
+    Without a cluster, there are no secrets to look up, so it accepts any name.
     """
 
     async def may(self, user: UserInfo, verb: str, group: str, resource: str, namespace: str, name: str) -> bool:
@@ -54,7 +54,7 @@ class UncheckedReferences:
 
     async def secret_exists(self, namespace: str, name: str, *, cached: bool = False) -> bool | None:
         del namespace, name, cached
-        return None
+        return True
 
 
 class UnknownNamespaces:

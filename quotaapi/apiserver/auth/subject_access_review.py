@@ -12,7 +12,7 @@ from apis.meta.types.names import dns1123_label, dns1123_subdomain
 from apis.meta.user import UserInfo, tenant_of
 from apis.meta.values import Object
 from quotaapi.apiserver.auth.interface import MASTERS, AuthorizationAttributes, Decision
-from quotaapi.kube.kube_api import METADATA_ONLY, KubeApi
+from quotaapi.kube.kube_api import METADATA_ONLY, KubeApi, ReadForbidden
 from quotaapi.kube.review_cache import TTL_SECONDS, ReviewCache
 
 PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
@@ -108,7 +108,7 @@ class ClusterReferenceChecker:
     ) -> None:
         self._authorizer = authorizer
         self._api = api
-        self._secrets = ReviewCache[tuple[str, str], bool](
+        self._secrets = ReviewCache[tuple[str, str], bool | None](
             lambda _secret: TTL_SECONDS, size=CACHED_DECISIONS, monotonic=monotonic, spawn=spawn
         )
 
@@ -122,9 +122,12 @@ class ClusterReferenceChecker:
             return await self._secrets.get((namespace, name), lambda: self._exists(namespace, name))
         return await self._exists(namespace, name)
 
-    async def _exists(self, namespace: str, name: str) -> bool:
+    async def _exists(self, namespace: str, name: str) -> bool | None:
         path = f"/api/v1/namespaces/{namespace}/secrets/{name}"
-        return await self._api.find(path, accept=METADATA_ONLY) is not None
+        try:
+            return await self._api.find(path, accept=METADATA_ONLY) is not None
+        except ReadForbidden:
+            return None
 
 
 def _ttl_seconds(review: Review) -> float:

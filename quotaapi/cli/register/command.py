@@ -32,6 +32,7 @@ from quotaapi.cli.register.objects import (
     registration,
     serving_secret,
 )
+from quotaapi.cli.register.roles import secret_reader_binding
 from quotaapi.cli.register.serving_secret import current_or_new, find_serving
 from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.kube.api_client import KubeClient
@@ -244,4 +245,6 @@ async def _unregister(client: KubeClient, location: ServiceLocation) -> None:
 def _created_objects(location: ServiceLocation) -> Sequence[Object]:
     """Returns the objects that `register` creates. The namespace is left out, because it may contain other objects."""
     _, *objects = registration(location, b"")
+    # If this binding were left behind, the next registration could read Secrets without anyone having chosen that.
+    objects.insert(0, secret_reader_binding(NAME, location.namespace))
     return [*reversed(objects), serving_secret(location, ServiceCertificate())]

@@ -61,12 +61,11 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
     return (
         _role(name, _server_rules()),
         _binding(name, name, account),
-        # To check that a binding's secret exists. This role is separate, so that the chart can leave it out.
+        # To check that a binding's secret exists. It isn't bound by default (see `secret_reader_binding`).
         _role(
             f"{name}:secret-reader",
             ({"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]},),
         ),
-        _binding(f"{name}:secret-reader", f"{name}:secret-reader", account),
         _binding(f"{name}:auth-delegator", "system:auth-delegator", account),
         _authentication_reader(name, account),
         *_store_id_writer(name, account),
@@ -99,6 +98,12 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         _role(f"{name}:exempt", (exemption,)),
         _binding(f"{name}:exempt-controllers", f"{name}:exempt", *_CLUSTER_CONTROLLERS),
     )
+
+
+def secret_reader_binding(name: str, namespace: str) -> Object:
+    """Returns the optional ClusterRoleBinding that lets the server's service account get any Secret."""
+    account = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
+    return _binding(f"{name}:secret-reader", f"{name}:secret-reader", account)
 
 
 def cluster_roles(

@@ -112,7 +112,7 @@ def test_the_certificate_is_renewed_with_these_rights_and_no_request_fails(
     assert requests.failures == []
 
 
-def test_without_the_right_to_read_secrets_only_bindings_are_refused(cluster: RealCluster, namespace: str) -> None:
+def test_without_the_right_to_read_secrets_a_binding_gets_a_warning(cluster: RealCluster, namespace: str) -> None:
     key = ("ClusterRoleBinding", "quotaapi:secret-reader")
     question = ("auth", "can-i", "get", "secrets", "--as=system:serviceaccount:quotaapi:quotaapi")
     binding = encode_yaml(a_binding(name="second", namespace=namespace, quotas=[]))
@@ -121,7 +121,7 @@ def test_without_the_right_to_read_secrets_only_bindings_are_refused(cluster: Re
         cluster.wait(lambda: cluster.kubectl(*question, check=False).returncode == 1)
 
         cluster.apply(a_quota(name="second", namespace=namespace))
-        assert "readSecrets" in refusal(cluster.kubectl("create", "-f-", stdin=binding, check=False))
+        assert "readSecrets" in cluster.kubectl("create", "-f-", stdin=binding).stderr.decode()
     finally:
-        cluster.apply(rendered({})[key])
+        cluster.apply(rendered({"readSecrets": True})[key])
         cluster.wait(lambda: cluster.kubectl(*question, check=False).returncode == 0)

@@ -12,6 +12,7 @@ from http.client import HTTPSConnection
 from pathlib import Path
 
 from apis.group import GROUP
+from quotaapi.cli.register.roles import secret_reader_binding
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.network.pki import Pair
 from tests.helpers.network.ports import reserved_port
@@ -93,6 +94,7 @@ def served(
     """Registers a server with a cluster and runs it. `program` and `arguments` are those of a ServerProcess."""
     port = reserved_port(cluster)
     quotaapi(cluster, "register", "--external-name", "localhost", "--port", str(port))
+    cluster.apply(secret_reader_binding("quotaapi", "quotaapi"))
     token = cluster.kubectl("create", "token", "quotaapi", "-n", "quotaapi").stdout.decode()
     config = cluster.kubeconfig("quotaapi", token=token.strip())
     pair = _serving_pair(cluster, directory)

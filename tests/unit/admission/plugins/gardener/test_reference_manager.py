@@ -102,6 +102,20 @@ async def test_a_secret_that_cannot_be_checked_closes_only_an_annotated_binding(
             await referring(lookups).validate(creating(shoot_with(a_worker())))
 
 
+async def test_a_secret_that_the_server_may_not_read_is_assumed_to_exist(lookups: FakeLookups) -> None:
+    lookups.bound = a_waiting_binding()
+    binding = creating(a_binding())
+    shoot = creating(shoot_with(a_worker()))
+
+    with patch.object(lookups, "secret_exists", AsyncMock(return_value=None)):
+        await referring(lookups).validate(binding)
+        await referring(lookups).validate(shoot)
+
+    (warning,) = binding.warnings
+    assert mentions(warning, f"{NAMESPACE}/core", "not checked", "readSecrets")
+    assert not shoot.warnings
+
+
 async def test_a_shoot_on_a_binding_whose_secret_is_gone_gets_a_warning(
     lookups: FakeLookups,
 ) -> None:

@@ -154,6 +154,16 @@ async def test_an_invalid_name_never_becomes_part_of_a_path(name) -> None:
     assert (exists, phase, asker.asked) == (False, None, [])
 
 
+@pytest.mark.parametrize("code", [400, 401, 403, 429, 500, 503])
+async def test_only_a_403_skips_the_check_of_a_secret(code: int) -> None:
+    asker = KubeApi(code=code)
+    timing: dict[str, Any] = {"monotonic": Clock(), "spawn": UNUSED}
+    checker = ClusterReferenceChecker(SubjectAccessReviewAuthorizer(asker, **timing), asker, **timing)
+
+    with nullcontext() if code == 403 else pytest.raises(StatusError):
+        assert await checker.secret_exists("ns", "account") is None
+
+
 async def test_a_cached_answer_about_a_secret_lasts_ten_seconds() -> None:
     asker = KubeApi(code=200)
     now = [0.0]
