@@ -21,6 +21,7 @@ import fcntl
 import io
 import logging
 import os
+import shutil
 import sys
 import time
 from collections.abc import Mapping
@@ -65,6 +66,8 @@ _CLIENT_SOCKET = "client.sock:0"
 _PEER_SOCKET = "peer.sock:0"
 _START_SECONDS = 30.0
 _LOG_BYTES = 16 << 20
+_LOG_TAIL_BYTES = 16 << 10
+_NO_SPACE = "no space left on device"
 _LOG_CHECK_SECONDS = 60.0
 _FIRST_PAUSE_SECONDS = 0.1
 _LONGEST_PAUSE_SECONDS = 5.0
@@ -145,7 +148,7 @@ class EmbeddedEtcd:
                 return
             if time.monotonic() - started > _SETTLED_SECONDS:
                 backoff.reset()
-            _log.warning("etcd exited (%s), restarting: %s", code, self._log_tail())
+            _log.warning("etcd exited (%s), restarting: %s", code, self._failure())
             await asyncio.sleep(backoff.next())
             if self._is_stopping():
                 return
@@ -260,10 +263,10 @@ class EmbeddedEtcd:
                         return
                     await asyncio.sleep(_POLL_SECONDS)
         except TimeoutError as error:
-            raise EmbeddedEtcdError(f"etcd does not answer: {self._log_tail()}") from error
+            raise EmbeddedEtcdError(f"etcd does not answer: {self._failure()}") from error
         finally:
             await client.close()
-        raise EmbeddedEtcdError(f"etcd exited during startup: {self._log_tail()}")
+        raise EmbeddedEtcdError(f"etcd exited during startup: {self._failure()}")
 
     async def _wait_for_end(self) -> int:
         """Waits for etcd to exit and returns its exit code. Meanwhile, truncates the log whenever it gets too large."""
@@ -278,12 +281,19 @@ class EmbeddedEtcd:
                 if self.log_path.stat().st_size > _LOG_BYTES:
                     os.truncate(self.log_path, 0)
 
-    def _log_tail(self) -> str:
+    def _failure(self) -> str:
+        """Returns the likely reason why etcd has failed, and the path of its log."""
         try:
-            lines = self.log_path.read_bytes()[-4096:].decode(errors="replace").split("\n")
-        except OSError:
-            return "no log"
-        return " | ".join([line for line in lines if line][-3:]) or "no log"
+            log = self.log_path.read_bytes()[-_LOG_TAIL_BYTES:].decode(errors="replace")
+            # On a disk that is completely full, etcd can't even log the error.
+            is_full = _NO_SPACE in log or not shutil.disk_usage(self._directory).free
+        except OSError as error:
+            return f"its log can't be read: {error}"
+        lines = list(filter(None, log.splitlines()))
+        # A panic is followed by a stack trace, whose end explains nothing.
+        panics = [line for line in lines if line.startswith(("panic: ", "fatal error: "))]
+        reason = _NO_SPACE if is_full else " | ".join(panics[-1:] or lines[-3:])
+        return f"{reason or 'it gave no reason'} (see {self.log_path})"
 
 
 def _endpoint(directory: Path) -> str:

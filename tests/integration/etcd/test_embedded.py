@@ -115,13 +115,30 @@ async def test_a_second_server_on_the_same_directory_is_refused(tmp_path: Path) 
         assert (await stack.commits.commit(create("a"))).records
 
 
-async def test_an_etcd_that_cannot_start_says_why(tmp_path: Path) -> None:
+STACK_TRACE = "goroutine 1 [running]:\n" + "main.main()\n\tmain.go:32 +0x37\n" * 10
+
+
+@pytest.mark.parametrize(
+    ("log", "reason"),
+    [
+        ("no luck today", "no luck today"),
+        (f"panic: no luck today\n{STACK_TRACE}", "no luck today"),
+        (
+            f'{{"error":"no space left on device"}}\npanic: failed to create WAL\n{STACK_TRACE}',
+            "no space left on device",
+        ),
+    ],
+    ids=["an error", "a panic", "a full disk"],
+)
+async def test_an_etcd_that_cannot_start_says_why(tmp_path: Path, log: str, reason: str) -> None:
     broken = tmp_path / "etcd"
-    broken.write_text("#!/bin/sh\necho etcd Version: 3.5.9\necho no luck today\n")
+    broken.write_text(f"#!/bin/sh\necho etcd Version: 3.5.9\necho '{log}'\n")
     broken.chmod(0o755)
     etcd = EmbeddedEtcd(tmp_path / "data", environment={"QUOTAAPI_ETCD": str(broken)})
-    with pytest.raises(EmbeddedEtcdError, match="no luck today"):
+    with pytest.raises(EmbeddedEtcdError, match=reason) as raised:
         await etcd.start()
+    assert str(etcd.log_path) in str(raised.value)
+    assert "main.go" not in str(raised.value)
     assert etcd.pid is None
 
 
