@@ -71,6 +71,9 @@ class Accounts(Protocol):
         If there are very many, it returns only a sample. The result may be stale.
         """
 
+    async def bindings_of_quota(self, namespace: str, name: str) -> Sequence[BindingView]:
+        """Returns the bindings that list a quota, or a sample of them. The quota need not exist."""
+
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
         """Returns the quotas with these storage keys, skipping any that don't exist."""
 

@@ -94,11 +94,17 @@ class NewestRecords:
         return None if record is None else self._views.binding(record)
 
     async def bindings_of_secret(self, namespace: str, name: str) -> Sequence[BindingView]:
+        return await self._bindings_by("secret", namespace, name)
+
+    async def bindings_of_quota(self, namespace: str, name: str) -> Sequence[BindingView]:
+        return await self._bindings_by("quota", namespace, name)
+
+    async def _bindings_by(self, index: str, namespace: str, name: str) -> Sequence[BindingView]:
         await CacheReferenceIndex(self._reader).catch_up()
         return [
             self._views.binding(record)
             for plural in BINDING_PLURALS.values()
-            for record in self._reader.by_index(plural, "secret", f"{namespace}/{name}", limit=_SAMPLED_BINDINGS)
+            for record in self._reader.by_index(plural, index, f"{namespace}/{name}", limit=_SAMPLED_BINDINGS)
         ]
 
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:

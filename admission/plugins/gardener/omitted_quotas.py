@@ -6,6 +6,9 @@ the bindings that list it.
 
 Leaving that quota out of a binding is allowed. It is usually a mistake, though, because the account then has
 more usage than the quota shows. So it is reported with a warning and a metric.
+
+If an account's bindings list different totals, no quota covers the whole account. That always gets a warning. The
+metric leaves out a split that looks deliberate, because its alert would never end.
 """
 
 from collections import Counter
@@ -15,7 +18,9 @@ from admission.attributes import Attributes
 from admission.plugins.lookups import Accounts
 from admission.quota.model.views import BindingView, QuotaView, binding_view_of, quota_keys
 from apis.garden.storage_keys import object_key, split_object_key
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
+from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.resource import Resource
 
@@ -48,32 +53,64 @@ def omissions(bindings: Sequence[BindingView], totals: Container[str]) -> tuple[
 
 
 class OmittedQuotaWarnings:
-    """Warns if a new or changed binding leaves out its cloud account's quota.
-
-    That is the quota that the other bindings of the same secret use. The plugin never refuses a request.
-    """
+    """Warns if the bindings of a cloud account don't all list the same total. It never refuses a request."""
 
     def __init__(self, accounts: Accounts) -> None:
         self._accounts = accounts
 
     def handles(self, resource: Resource, _operation: str) -> bool:
-        return resource.kind in BINDING_PLURALS
+        return resource is QUOTA or resource.kind in BINDING_PLURALS
 
     async def validate(self, attributes: Attributes) -> None:
         obj = attributes.obj
         old = attributes.old
-        if obj is None or (old is not None and quota_keys(old) == quota_keys(obj)):
+        if obj is None:
             return
         key = object_key(attributes.resource.plural, attributes.namespace, attributes.name)
-        own = binding_view_of(key, obj)
+        if attributes.resource is QUOTA:
+            if old is None and obj["spec"]["scope"] == Scope.SECRET:
+                attributes.warnings.extend(await self._of_total(key))
+        elif old is None or quota_keys(old) != quota_keys(obj):
+            attributes.warnings.extend(await self._of_binding(binding_view_of(key, obj)))
+
+    async def _of_binding(self, own: BindingView) -> list[str]:
         stored = await self._accounts.bindings_of_secret(*own.secret)
-        bindings = [*(binding for binding in stored if binding.key != key), own]
+        bindings = [*(binding for binding in stored if binding.key != own.key), own]
+        totals = await self._totals(bindings)
+        if not totals.isdisjoint(own.quota_keys):
+            return _split_warnings(own.secret, totals)
+        quota, _ = omissions(bindings, totals)
+        if not quota:
+            return []
+        return [
+            f"quotas: other bindings of the secret {'/'.join(own.secret)} refer to the quota {_name(quota)} of scope "
+            "secret, but this one does not, so its clusters and claims will use the account without counting "
+            "against that quota"
+        ]
+
+    async def _of_total(self, key: str) -> list[str]:
+        """Returns the warnings for a new total, which bindings may have listed before it existed."""
+        waiting = await self._accounts.bindings_of_quota(*split_object_key(key)[1:])
+        for secret in sorted({binding.secret for binding in waiting}):
+            totals = await self._totals(await self._accounts.bindings_of_secret(*secret))
+            if warnings := _split_warnings(secret, totals | {key}):
+                return warnings
+        return []
+
+    async def _totals(self, bindings: Sequence[BindingView]) -> set[str]:
         quotas = await self._accounts.quotas({key for binding in bindings for key in binding.quota_keys})
-        quota, omitting = omissions(bindings, {view.key for view in quotas if is_total(view)})
-        if own in omitting:
-            attributes.warnings.append(
-                f"quotas: other bindings of the secret {'/'.join(own.secret)} refer to the quota "
-                f"{'/'.join(split_object_key(quota)[1:])} of scope secret, but this one does not, "
-                "so its clusters and claims will use the account without counting against that "
-                "quota"
-            )
+        return {quota.key for quota in quotas if is_total(quota)}
+
+
+def _split_warnings(secret: tuple[str, str], totals: set[str]) -> list[str]:
+    if len(totals) == 1:
+        return []
+    return [
+        f"the bindings of the secret {'/'.join(secret)} refer to different quotas of scope secret "
+        f"({some_names(sorted(map(_name, totals)))}), so none of them limits the whole account: "
+        "use the same one in all bindings"
+    ]
+
+
+def _name(key: str) -> str:
+    return "/".join(split_object_key(key)[1:])

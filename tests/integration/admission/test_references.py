@@ -5,6 +5,7 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
+from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from tests.helpers.clients.api import Answer, Api, Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
@@ -94,6 +95,26 @@ async def test_who_omits_the_quota_of_an_accounts_other_bindings_is_warned(api: 
     assert mentions(omitting.warnings[0], "garden-trial/quota", "scope secret")
     assert dropping.warnings == omitting.warnings
     assert elsewhere.warnings == naming.warnings == ()
+
+
+async def test_each_binding_of_an_account_with_two_totals_gets_a_warning(api: Api) -> None:
+    await have_quota_and_binding(api)
+    await api.have(a_quota(name="other"))
+
+    for name, total in (("second", "other"), ("third", "other"), ("fourth", "quota")):
+        (warning,) = (await api.create(a_binding(name=name, quotas=[total]))).warnings
+        assert mentions(warning, "garden-trial/quota", "garden-trial/other")
+
+
+async def test_a_second_total_that_comes_after_its_binding_gets_the_warning(api: Api) -> None:
+    await have_quota_and_binding(api)
+    early = a_binding(name="early", quotas=["other"])
+    early["metadata"]["annotations"] = {ALLOW_MISSING: "true"}
+    await api.have(early)
+
+    (warning,) = (await api.create(a_quota(name="other"))).warnings
+
+    assert mentions(warning, "garden-trial/quota", "garden-trial/other")
 
 
 async def compete(*works: Callable[[int], Awaitable[list[Answer]]]) -> list[Answer]:

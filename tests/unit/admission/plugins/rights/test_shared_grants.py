@@ -24,6 +24,9 @@ class Case:
     namespace_phase: NamespacePhase | None = NamespacePhase.ACTIVE
     user: str = "developer"
 
+    async def bindings_of_quota(self, _namespace: str, _name: str) -> list[BindingView]:
+        return []
+
     async def quotas(self, keys: Collection[str]) -> list[QuotaView]:
         return [quota_view(key, a_quota(scope=self.scope)) for key in keys]
 
