@@ -1,6 +1,6 @@
 """Computes the `Enforced` condition, which says whether a quota's limits are really enforced.
 
-Only quotas with a selector have this condition.
+This module covers the quotas with a selector. For the others, see `apis.garden.v1beta1.quotas.enforcement`.
 
 A quota can only refuse usage that is submitted to it. For pods and other objects in a cluster, that is the
 job of a Meter. So for each metric in the quota, this module finds the Meters that can charge it. Each of
@@ -48,6 +48,7 @@ from admission.enforcement.metric_checks import (
     uncounted_devices,
 )
 from admission.enforcement.verdict import MAX_NAMED, Verdict
+from admission.enforcement.volume_checks import uncharged_volumes
 from apis.garden.v1beta1.common.fields import (
     CANNOT_EVICT,
     METER_ONLY_WARNS,
@@ -79,6 +80,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     meters = sorted({meter for group in charging.values() for meter in group}, key=lambda state: state.name)
     uncharged = [metric for metric, group in charging.items() if not group]
     found = list(uncharged_metrics(uncharged, metering))
+    found += uncharged_volumes(uncharged, metering.volumes()) if uncharged else ()
     found += uncounted_devices(quota, charging, namespaces or {}, metering)
     found += ignored_metrics(charging, metering)
     for meter in meters:

@@ -7,6 +7,7 @@ from itertools import filterfalse
 from typing import Final
 
 from admission.enforcement.heartbeats import Heartbeat
+from admission.enforcement.volume_checks import VolumeMetrics
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.metric_names import (
@@ -169,6 +170,8 @@ class Metering:
 
     `clusters_under` takes a quota's storage key, and returns the clusters that have claims under it. If it is also
     given a namespace, only the claims there count. `clusters` names all MeteredClusters.
+
+    `volumes` returns the volume types and classes of all CloudProfiles.
     """
 
     meters: Mapping[str, MeterState]
@@ -179,6 +182,7 @@ class Metering:
     overdue: Sequence[Heartbeat] = ()
     clusters_under: Callable[[str, str], Set[str]] = lambda _quota, _namespace: frozenset()
     clusters: Set[str] = frozenset()
+    volumes: Callable[[], VolumeMetrics] = dict
 
     def for_quota(self, quota: Object) -> "Metering":
         """Returns the snapshot to judge a quota by. A quota for Shoots is judged as if a CloudProfile existed."""

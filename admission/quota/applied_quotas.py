@@ -22,6 +22,7 @@ from apis.garden.storage_keys import (
     resource_prefix,
     split_object_key,
 )
+from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA, MAX_PERCENT
 from apis.garden.v1beta1.quotas.budget import WhenSpent, has_stopped_evicting
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
@@ -147,6 +148,9 @@ def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
     """
     _, namespace, name = split_object_key(account.usage.key)
     created = quota["metadata"].get("creationTimestamp")
+    if status["bindings"] and (enforced := enforced_condition(quota)):
+        verdict = {field: value for field, value in enforced.items() if field != "observedGeneration"}
+        status = status | {"conditions": [verdict]}
     return {
         "apiVersion": APPLIED_QUOTA.api_version,
         "kind": APPLIED_QUOTA.kind,

@@ -32,6 +32,7 @@ from quotaapi.controllers.quotas.protection import protection
 from quotaapi.controllers.quotas.request_cleanup import request_cleanup
 from quotaapi.controllers.quotas.resync import resync
 from quotaapi.controllers.quotas.usage_refresh import usage_refresh
+from quotaapi.controllers.quotas.volume_limits import volume_limits
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import Controller
 from quotaapi.controllers.runtime.leader_election import LeaderElector, LeaderTask
@@ -139,6 +140,7 @@ def _controllers(
     grace = timedelta(seconds=server.config.lifetime_grace_seconds)
     yield resync(context, interval_seconds)
     yield namespace_selection(context, server.resolver, server.generic.sources.namespaces)
+    yield volume_limits(context)
     yield usage_refresh(context)
     yield budget_refresh(context)
     yield bookkeeping(context)

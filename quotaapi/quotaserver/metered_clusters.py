@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from admission.enforcement.heartbeats import overdue
 from admission.enforcement.metering import Metering, MeterState
+from admission.enforcement.volume_checks import volume_metrics
 from admission.meter_pricing.limited_metrics import ignored_in, parse_quota
 from admission.quota.model.selection import Selectors
 from apis.garden.storage_keys import (
@@ -88,6 +89,7 @@ class MeteredClusterReader:
             silent,
             clusters_under,
             self._fleet.names,
+            cache(partial(volume_metrics, profiles.records)),
         )
 
     def claim_count(self, cluster: str) -> int:

@@ -12,7 +12,7 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.plugins.lookups import AllProfiles
 from admission.shoots.prices.price_lists import of_record
-from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.common.metric_names import COST, STORAGE, canonical_metric
 from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.gardener.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.quotas.quota import QUOTA, is_meant_for_shoots
@@ -25,7 +25,6 @@ from apis.meta.values import Object
 MAX_WARNINGS: Final = 10
 """The maximum number of warnings for one request. It also limits the known names that each warning suggests."""
 
-_STORAGE: Final = "storage."
 _CLASS: Final = "volume class"
 _MACHINE_TYPE: Final = "machine type"
 _VOLUME_TYPE: Final = "volume type"
@@ -146,8 +145,8 @@ def _classes(path: str, metrics: Iterable[str]) -> Iterator[NamedType]:
     """
     for metric in metrics:
         canonical = canonical_metric(metric) or ""
-        if canonical.startswith(_STORAGE):
-            name = canonical.removeprefix(_STORAGE)
+        if canonical.startswith(STORAGE):
+            name = canonical.removeprefix(STORAGE)
             yield NamedType(f"{path}[{metric}]", _CLASS, name, "it has no effect")
 
 

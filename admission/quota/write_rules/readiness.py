@@ -1,4 +1,4 @@
-"""Maintains the `Ready` and `Enforced` conditions of a quota with a selector.
+"""Maintains the `Ready` and `Enforced` conditions of a quota.
 
 `Ready` means that the current selector has been applied to every namespace. The request that sets or changes
 the selector makes it False, and the leader makes it True. Both the condition and the status have an
@@ -6,6 +6,8 @@ the selector makes it False, and the leader makes it True. Both the condition an
 
 The leader writes `Enforced` (`admission.enforcement`) together with `Ready`. A request that changes the spec
 resets it to Unknown, because the previous result applied to different limits.
+
+A quota without a selector has no `Ready` condition, and only has `Enforced` while it limits an unknown volume class.
 """
 
 from collections.abc import Mapping, Sequence
@@ -71,11 +73,13 @@ def too_many_quotas(namespaces: Sequence[str]) -> Object:
     }
 
 
-def set_conditions(quota: Object, stored: Object | None, ready: Object, enforced: Object, now: datetime) -> None:
+def set_conditions(
+    quota: Object, stored: Object | None, ready: Object | None, enforced: Object | None, now: datetime
+) -> None:
     """Sets a quota's `Ready` and `Enforced` conditions.
 
-    `ready` and `enforced` each contain the condition's status, reason and message. `stored` is the quota
-    before this write.
+    `ready` and `enforced` each contain the condition's status, reason and message, or are None if the quota
+    shouldn't have that condition. `stored` is the quota before this write.
     """
     generation = quota["metadata"].get("generation", 1)
 
@@ -94,12 +98,13 @@ def set_conditions(quota: Object, stored: Object | None, ready: Object, enforced
 
     status = quota.get("status") or {}
     quota["status"] = status
-    status["conditions"] = [
-        *(other for other in status.get("conditions") or () if other.get("type") not in (READY, ENFORCED)),
-        condition(READY, ready_condition(stored), ready),
-        condition(ENFORCED, enforced_condition(stored), enforced),
-    ]
-    status["observedGeneration"] = generation
+    replaced = (READY, ENFORCED) if ready else (ENFORCED,)
+    status["conditions"] = [other for other in status.get("conditions") or () if other.get("type") not in replaced]
+    if ready:
+        status["conditions"].append(condition(READY, ready_condition(stored), ready))
+        status["observedGeneration"] = generation
+    if enforced:
+        status["conditions"].append(condition(ENFORCED, enforced_condition(stored), enforced))
 
 
 class ReadinessChange:
@@ -112,17 +117,18 @@ class ReadinessChange:
     goes_alone = True
     size_bytes = 0
 
-    def __init__(self, key: str, seen: Object, ready: Object, enforced: Object) -> None:
+    def __init__(self, key: str, seen: Object, ready: Object | None, enforced: Object | None) -> None:
         self.key = key
         self._seen = seen
         self._states = ready, enforced
 
     @property
     def is_needed(self) -> bool:
-        stored = ready_condition(self._seen) or {}, enforced_condition(self._seen) or {}
-        return not all(
-            expected.items() <= actual.items() for expected, actual in zip(self._states, stored, strict=True)
-        )
+        ready, enforced = self._states
+        if ready and not ready.items() <= (ready_condition(self._seen) or {}).items():
+            return True
+        stored = enforced_condition(self._seen) or {}
+        return not enforced.items() <= stored.items() if enforced else bool(stored)
 
     def required_keys(self, _known: Mapping[str, Snapshot], /) -> RequiredKeys:
         return RequiredKeys(frozenset((self.key,)))

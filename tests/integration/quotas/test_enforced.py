@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from functools import partial
 
 import pytest
 import yaml
@@ -262,6 +263,41 @@ async def test_cpu_needs_a_profile_or_a_meter_that_names_it(api: Api, clock: Set
     await api.have(a_meter(charges=[{"metrics": "{'cpu': 1}"}]))
     await report(api, clock, "True")
     await becomes(api, "True", "Metered")
+
+
+async def test_a_load_balancer_does_not_make_a_selecting_quota_one_for_shoots(api: Api) -> None:
+    await api.have(a_quota(scope="shared", metrics={"cpu": "4", "loadbalancer": "1"}, selects=BLUE))
+
+    assert "use requests.cpu" in await becomes(api, "False", "NothingCharges")
+
+
+@pytest.mark.parametrize("scope", ["secret", "project", "shared"])
+async def test_a_limit_on_a_volume_type_is_not_enforced_unless_it_is_also_a_class(api: Api, scope: str) -> None:
+    selects = BLUE if scope == "shared" else None
+    await api.have(
+        a_profile(volumes={"fast-disk": "premium"}),
+        a_quota(scope=scope, metrics={"disk.fast-disk": "1Gi"}, selects=selects),
+        a_binding(namespace="blue-b", quotas=[] if selects else ["quota"]),
+    )
+
+    async def both_show(status: str) -> bool:
+        for path in (QUOTA, "namespaces/blue-b/appliedquotas"):
+            table = (await api.request("GET", path, headers=TABLE)).body
+            column = [column["name"] for column in table["columnDefinitions"]].index("Enforced")
+            if table["rows"][0]["cells"][column] != status:
+                return False
+        return True
+
+    await until(lambda: both_show("False"))
+    assert mentions((await applied(api))["message"], "fast-disk", "storage.premium")
+    await api.have(other := a_profile(name="other", volumes={"ssd": "fast-disk"}))
+    await until(lambda: both_show("True"))
+    await api.delete_object(other)
+    await until(lambda: both_show("False"))
+
+    for old, new, status in (("disk.fast-disk", "storage.tape", "Unknown"), ("storage.tape", "cpu", "True")):
+        await api.patch("Quota", "garden-trial", "quota", {"spec": {"metrics": {old: None, new: "1"}}})
+        await until(partial(both_show, status))
 
 
 async def test_cost_needs_a_price_for_something_that_pods_are_charged(api: Api, clock: SetClock) -> None:

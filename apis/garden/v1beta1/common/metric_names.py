@@ -32,6 +32,9 @@ CLAIM_COUNT: Final = "quotaclaims"
 COST: Final = "cost"
 """The metric for money per hour. All prices in an installation use the same currency, which is set by `--currency`."""
 
+STORAGE: Final = "storage."
+"""The prefix that turns the name of a volume class into the metric for the size of its volumes."""
+
 DEVICES_OF_CLASS: Final = ".deviceclass.resource.k8s.io/devices"
 """The suffix that turns the name of a DeviceClass into the metric that counts its devices."""
 

@@ -1,8 +1,9 @@
 """Says whether a quota is enforced, for `kubectl get`, the plugin and the web UI.
 
 A quota with a selector depends on the state of the Meters, so the server maintains its `Enforced` condition. A quota
-that applies through bindings has no such condition. The server checks Shoots and claims in the transaction that
-stores them, so once a binding lists the quota, the answer follows from the spec.
+that applies through bindings normally has none. The server checks Shoots and claims in the transaction that
+stores them, so once a binding lists the quota, the answer follows from the spec. The exception is a limit on a volume
+class that no CloudProfile has. While a quota has such a limit, it gets a condition that says so.
 """
 
 from collections.abc import Callable
@@ -50,15 +51,19 @@ def enforcement_of(quota: ReadOnlyObject, *, is_bound: bool | None = True) -> Ob
     `is_bound` says whether a binding lists the quota, and is None if the user may not see that. Returns None if the
     quota has a selector, but the object lacks the condition.
     """
-    if not _applies_through_bindings(quota):
+    if not applies_through_bindings(quota):
         return enforced_condition(quota)
     status, reason, message = _NOT_BOUND if is_bound is False else _verdict_from_spec(quota)
+    stored = enforced_condition(quota)
+    if stored and stored["status"] != "True" and status != "False":
+        return stored
     if is_bound is None and status == "True":
         status, reason, message = _BINDINGS_HIDDEN
     return {"status": status, "reason": reason, "message": message}
 
 
-def _applies_through_bindings(quota: ReadOnlyObject) -> bool:
+def applies_through_bindings(quota: ReadOnlyObject) -> bool:
+    """Reports whether a Quota, or the Quota behind an AppliedQuota, has no selector."""
     spec = dict_at(quota, "spec")
     if "quotaRef" in spec:
         return bool(at(quota, "status", "bindings"))

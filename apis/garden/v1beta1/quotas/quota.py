@@ -18,11 +18,13 @@ from apis.garden.v1beta1.common.fields import (
     NEAR_LIMIT,
     PROTECTED,
     STATUS,
+    enforced_condition,
     metric_name_errors,
     protection_index,
     usage_text,
 )
 from apis.garden.v1beta1.common.label_selector import selector_errors
+from apis.garden.v1beta1.common.metric_names import STORAGE
 from apis.garden.v1beta1.quotas.budget import (
     budget_errors,
     budget_metrics,
@@ -30,7 +32,7 @@ from apis.garden.v1beta1.quotas.budget import (
     limited_metrics,
 )
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
-from apis.garden.v1beta1.quotas.enforcement import enforcement_columns
+from apis.garden.v1beta1.quotas.enforcement import applies_through_bindings, enforcement_columns
 from apis.garden.v1beta1.quotas.quota_fields import (
     QUOTA_SPEC,
     QUOTA_STATUS,
@@ -58,6 +60,9 @@ _BUDGET = "spec.budget.metrics"
 _SELECTOR = "spec.namespaceSelector"
 
 NOT_READY = "NotReady"
+VOLUME_INDEX = "volumes"
+"""The index of the quotas without a selector that limit a volume class, or still have an `Enforced` condition."""
+
 SELECTOR_INDEX = "selector"
 """The name of the watch cache index that finds the quotas with a namespace selector, under READY or NOT_READY."""
 
@@ -95,6 +100,15 @@ def _selector_index(quota: Object) -> tuple[str, ...]:
     if selector_of(quota) is None:
         return ()
     return (READY if at(ready_condition(quota), "status") == "True" else NOT_READY,)
+
+
+def _volume_index(quota: Object) -> tuple[str, ...]:
+    if selector_of(quota) is not None:
+        return ()
+    values = [metric for metric in limited_metrics(quota.get("spec")) if metric.startswith(STORAGE)]
+    if condition := enforced_condition(quota):
+        values.append(text_at(condition, "status"))
+    return tuple(values)
 
 
 def _parent_index(quota: Object) -> tuple[str, ...]:
@@ -138,7 +152,7 @@ def _selector_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def is_meant_for_shoots(quota: Object) -> bool:
-    """Reports whether a quota's spec has something that only makes sense for Shoots.
+    """Reports whether a Quota or AppliedQuota has something that only makes sense for Shoots.
 
     Such a quota is often applied before the first CloudProfile. Its author needs no advice about pods.
     """
@@ -146,13 +160,13 @@ def is_meant_for_shoots(quota: Object) -> bool:
     metrics = limited_metrics(spec)
     if "shoots" in metrics or "machines" in metrics:
         return True
-    if selector_of(quota) is not None:
+    if not applies_through_bindings(quota):
         return False
     return (
         spec.get("scope") == Scope.SECRET
         or "clusterLifetimeDays" in spec
         or "machineTypes" in spec
-        or any(metric == "loadbalancer" or metric.startswith("storage.") for metric in metrics)
+        or any(metric == "loadbalancer" or metric.startswith(STORAGE) for metric in metrics)
     )
 
 
@@ -178,7 +192,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 def _without_usage(quota: Object) -> Object:
     status = dict_at(quota, "status")
-    own = (NEAR_LIMIT,) if selector_of(quota) is None else (NEAR_LIMIT, READY, ENFORCED)
+    own = (NEAR_LIMIT, ENFORCED) if selector_of(quota) is None else (NEAR_LIMIT, READY, ENFORCED)
     conditions = [other for other in status.get("conditions") or () if other.get("type") not in own]
     return {**quota, "status": {**status, "used": None, "budget": None, "conditions": conditions}}
 
@@ -275,6 +289,7 @@ QUOTA = Resource(
         PARENT_INDEX: _parent_index,
         PROTECTED: protection_index,
         SELECTOR_INDEX: _selector_index,
+        VOLUME_INDEX: _volume_index,
     },
     selectable_fields={"spec.scope": lambda obj: text_at(obj, "spec", "scope")},
 )
