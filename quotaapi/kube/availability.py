@@ -7,8 +7,15 @@ from typing import Final
 from apis.meta import errors
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import Forbidden, KubeUnavailable, NotFound, Refused
-from quotaapi.kube.kube_api import RETRY_SECONDS, UNAVAILABLE, ClusterUnavailable, KubeResponse, ReadForbidden
+from quotaapi.kube.errors import Forbidden, KubeUnavailable, NotFound, Refused, Unauthorized
+from quotaapi.kube.kube_api import (
+    RETRY_SECONDS,
+    UNAVAILABLE,
+    ClusterUnavailable,
+    CredentialRefused,
+    KubeResponse,
+    ReadForbidden,
+)
 
 _log = logging.getLogger(__name__)
 
@@ -69,6 +76,8 @@ class MonitoredKubeApi:
             response = await request
         except KubeUnavailable as error:
             self._health.failed(str(error))
+            if isinstance(error, Unauthorized):
+                raise CredentialRefused from error
             raise ClusterUnavailable from error
         except Refused:
             self._health.succeeded()

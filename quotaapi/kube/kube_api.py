@@ -54,8 +54,22 @@ class KubeResponse:
 class ClusterUnavailable(errors.StatusError):
     """A 503 error, raised when kube-apiserver doesn't respond or reports that it is unavailable."""
 
+    def __init__(self, message: str = UNAVAILABLE, details: errors.Details | None = None) -> None:
+        super().__init__(503, "ServiceUnavailable", message, details=details, retry_after_seconds=RETRY_SECONDS)
+
+
+class CredentialRefused(ClusterUnavailable):
+    """A 503 error, raised when kube-apiserver responds with 401 to this server.
+
+    It counts as an outage, because it can also happen briefly while a token is rotated.
+    """
+
+    CAUSE: Final = "CredentialRefused"
+
     def __init__(self) -> None:
-        super().__init__(503, "ServiceUnavailable", UNAVAILABLE, retry_after_seconds=RETRY_SECONDS)
+        problem = "kube-apiserver refuses the credential of quotaapi's server, which may have expired or been revoked"
+        details = {"causes": [{"reason": self.CAUSE, "message": problem}]}
+        super().__init__(f"{problem}: ask an administrator to run `quotaapi doctor`", details)
 
 
 class ReadForbidden(errors.StatusError):

@@ -16,6 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
+from typing import NamedTuple
 
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
@@ -55,6 +56,18 @@ class CertificateFiles:
             admin_cert=data_dir / "admin.crt",
             admin_key=data_dir / "admin.key",
         )
+
+
+class RegistrationFiles(NamedTuple):
+    """The paths at which `quotaapi register --data-dir` leaves what a server needs behind kube-apiserver."""
+
+    kubeconfig: Path
+    cert: Path
+    key: Path
+
+    @classmethod
+    def of(cls, data_dir: Path) -> "RegistrationFiles":
+        return cls(data_dir / "cluster.kubeconfig", data_dir / "cluster.crt", data_dir / "cluster.key")
 
 
 def ensure_certificates(data_dir: Path, bind_address: str, clock: Callable[[], datetime]) -> CertificateFiles:

@@ -44,6 +44,9 @@ from quotaapi.cli.doctor.storage_checks import is_storage_down
 _REGISTER: Final = "quotaapi-register"
 _VERIFY: Final = "quotaapi-verify"
 _METER_HOOKS: Final = ("quotaapi-check-meters", "quotaapi-install-meters")
+_REGISTER_AGAIN: Final = (
+    'Get a new one with `quotaapi register`: see docs/tasks/stand-alone.md, "Add the server to a cluster".'
+)
 _WEBHOOK: Final = f"validatingwebhookconfiguration {METER}"
 _CHECK_ACCESS: Final = "Check that the Helm value `clients` includes kube-apiserver, and that no firewall blocks it."
 
@@ -80,6 +83,9 @@ def check_api(state: ClusterState) -> Iterator[Finding]:
     available = find_condition(at(state.api_service, "status"), "Available") or {}
     if state.has_api and available.get("status") == "True":
         return
+    if state.is_credential_refused:
+        yield _refused_credential(state)
+        return
     if any(check_installation(state)) or is_storage_down(state) or is_down(state, SERVERS):
         yield skipped("No server is ready.")
         return
@@ -92,7 +98,19 @@ def check_api(state: ClusterState) -> Iterator[Finding]:
     if SERVERS in state.workloads and _REGISTER in state.workloads:
         yield error(reason, problem, f"{_CHECK_ACCESS} Then register the servers again:", run_now(state, _REGISTER))
     else:
-        yield error(reason, problem, f"Start the servers, for example with `helm upgrade`. {_CHECK_ACCESS}")
+        # A server that starts with a refused credential can't authenticate kube-apiserver, and so can't tell us.
+        credential = f"If a server logs HTTP 401, kube-apiserver refuses its credential. {_REGISTER_AGAIN}"
+        yield error(
+            reason, problem, f"Start the servers, for example with `helm upgrade`. {_CHECK_ACCESS}\n{credential}"
+        )
+
+
+def _refused_credential(state: ClusterState) -> Finding:
+    problem = "kube-apiserver refuses the servers' credential, so they can't check any user's permissions."
+    if SERVERS not in state.workloads:
+        return error("CredentialRefused", problem, _REGISTER_AGAIN)
+    remedy = "Restore their ServiceAccount with `helm upgrade`. Then give them new tokens:"
+    return error("CredentialRefused", problem, remedy, f"{state.kubectl} rollout restart deployment {SERVERS}")
 
 
 def check_meter(state: ClusterState) -> Iterator[Finding]:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from http import HTTPStatus
 from typing import Final
+from uuid import uuid4
 
 from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.group import GARDEN_V1BETA1, GROUP, VERSION
@@ -21,6 +22,7 @@ from quotaapi.kube import kueue
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound
 from quotaapi.kube.keys import Key, key_of
+from quotaapi.kube.kube_api import CredentialRefused
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
 from quotaapi.meter.cluster.hub import HEALTH_PATH, NOT_READY
@@ -59,6 +61,7 @@ class ClusterState:
       policies.
     * `health` says for each health endpoint whether it passes on all servers. It lacks those that no server answered.
     * `api_error` is set if the Meters and quotas couldn't be read, and gives the reason.
+      `is_credential_refused` says whether kube-apiserver refuses the servers' own credential.
     * `claims_by_cluster` counts the meters' claims, unless listing them has failed with `claims_error`.
     * `hub` is only set in a member. `hub_faults` then maps the reason of each problem that the meter's pods have with
       the hub to a message. It is None if no pod answered.
@@ -85,6 +88,7 @@ class ClusterState:
     health: Mapping[str, bool] = field(default_factory=dict)
     api_service: Object | None = None
     api_error: str = ""
+    is_credential_refused: bool = False
     meters: Sequence[Object] = ()
     clusters: Sequence[Object] = ()
     quotas: Sequence[Object] = ()
@@ -170,7 +174,7 @@ async def read_state(client: KubeClient) -> ClusterState:
     )
     if api_service is None and (hub := await find_hub(client)):
         state = replace(state, hub=hub, namespace=hub.meter_namespace)
-    of_api = (_with_hub_faults,) if state.hub else (_with_api, _with_claims, _with_health)
+    of_api = (_with_hub_faults,) if state.hub else (_with_api, _with_credential, _with_claims, _with_health)
     for extend in (_with_own_namespace, *of_api, _with_probe, _with_kueue, _with_retries):
         state = await extend(client, state)
     return state
@@ -203,8 +207,31 @@ async def _with_api(client: KubeClient, state: ClusterState) -> ClusterState:
         clusters = await _items(client, f"/apis/{GARDEN_V1BETA1}/meteredclusters")
         quotas = await _items(client, f"/apis/{GARDEN_V1BETA1}/quotas")
     except (KubeUnavailable, NotFound) as error:
-        return replace(state, api_error=error.message.strip())
+        return replace(state, api_error=error.message.strip(), is_credential_refused=_is_about_credential(error))
     return replace(state, meters=meters, clusters=clusters, quotas=quotas)
+
+
+async def _with_credential(client: KubeClient, state: ClusterState) -> ClusterState:
+    """Makes a server use its own credential.
+
+    A server needs no credential to answer an administrator's reads. But for a dry run in a namespace that it doesn't
+    know, it has to ask kube-apiserver.
+    """
+    if not state.has_api:
+        return state
+    spec = {"scope": "project", "metrics": {}}
+    quota = {"apiVersion": str(GARDEN_V1BETA1), "kind": "Quota", "metadata": {"name": "probe"}, "spec": spec}
+    path = f"/apis/{GARDEN_V1BETA1}/namespaces/{NAME}-doctor-{uuid4()}/quotas"
+    try:
+        await client.request("POST", path, quota, query={"dryRun": "All"})
+    except KubeError as error:
+        if _is_about_credential(error):
+            return replace(state, api_error=error.message, is_credential_refused=True)
+    return state
+
+
+def _is_about_credential(error: KubeError) -> bool:
+    return any(cause.get("reason") == CredentialRefused.CAUSE for cause in error.causes)
 
 
 async def _with_claims(client: KubeClient, state: ClusterState) -> ClusterState:

@@ -8,9 +8,7 @@ import re
 import stat
 import sys
 import time
-from base64 import b64decode
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -20,8 +18,9 @@ from apis.meta.types import names
 from apis.meta.values import Object
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.join import hub, tokens
-from quotaapi.cli.join.member import JoinFailed, Member, hub_entry
+from quotaapi.cli.join.member import JoinFailed, Member
 from quotaapi.cli.parser import CommandParser, StoreOnce
+from quotaapi.cli.register.account_access import account_kubeconfig, cluster_entry
 from quotaapi.cli.register.apply import apply
 from quotaapi.cli.register.objects import describe, path_of
 from quotaapi.kube.api_client import KubeClient
@@ -71,9 +70,9 @@ async def _join(client: KubeClient, member: Member, options: argparse.Namespace)
         await remove(client, path_of(binding))
         _note(f"{describe(binding)} deleted")
     issued = await tokens.issue(client, member)
-    entry = hub_entry(own, _authorities(own), issued.cluster_ca, options.hub_url or "")
+    entry = cluster_entry(own, issued.cluster_ca, options.hub_url or "")
     url = entry["server"]
-    kubeconfig = member.kubeconfig(entry, issued.token)
+    kubeconfig = account_kubeconfig(entry, member.name, issued.token)
     restrict_output()
     if options.output == "kubeconfig":
         _print(kubeconfig)
@@ -105,12 +104,6 @@ def _own_entry(options: argparse.Namespace) -> Object:
     if not (options.hub_url or own.get("server", "").startswith("https://")):
         raise JoinFailed("pass --hub-url with the HTTPS address at which the member reaches the hub's kube-apiserver")
     return own
-
-
-def _authorities(entry: Object) -> bytes:
-    if path := entry.get("certificate-authority"):
-        return Path(path).read_bytes()
-    return b64decode(entry.get("certificate-authority-data", ""))
 
 
 def _print(*documents: Object) -> None:

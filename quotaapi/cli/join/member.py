@@ -1,6 +1,5 @@
-"""Builds the objects that a member has on the hub, and the kubeconfig with which it connects."""
+"""Builds the objects that a member has on the hub."""
 
-from base64 import b64encode
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -54,31 +53,3 @@ class Member:
                 # This copy is for the next join, because it outlasts the MeteredCluster and the RoleBindings.
                 obj["metadata"]["annotations"] = {NAMESPACES_ANNOTATION: ",".join(namespaces)}
         return objects
-
-    def kubeconfig(self, cluster: Object, token: str) -> Object:
-        """Returns the member's kubeconfig. `cluster` is the result of `hub_entry`."""
-        return {
-            "apiVersion": "v1",
-            "kind": "Config",
-            "clusters": [{"name": "hub", "cluster": cluster}],
-            "users": [{"name": self.name, "user": {"token": token}}],
-            "contexts": [{"name": "hub", "context": {"cluster": "hub", "user": self.name}}],
-            "current-context": "hub",
-        }
-
-
-def hub_entry(own: Object, own_ca: bytes, cluster_ca: bytes, url: str) -> Object:
-    """Returns the `cluster` entry of a member's kubeconfig. Members always verify the hub's certificate.
-
-    `own` is the entry of the administrator's kubeconfig, and `own_ca` the CAs that it trusts, in PEM format.
-    `cluster_ca` is what the hub's pods trust. The two differ if the administrator connects through a gateway.
-    `url` is the member's address for the hub, or empty if it is the administrator's.
-    """
-    entry = {"server": url or own["server"]}
-    if "tls-server-name" in own and not url:
-        entry["tls-server-name"] = own["tls-server-name"]
-    has_public_certificate = not (url or own_ca or "insecure-skip-tls-verify" in own)
-    if not has_public_certificate:
-        bundle = b"".join(dict.fromkeys(pem.strip() + b"\n" for pem in (own_ca, cluster_ca) if pem))
-        entry["certificate-authority-data"] = b64encode(bundle).decode()
-    return entry

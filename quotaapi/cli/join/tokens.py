@@ -5,14 +5,11 @@ deleting its Secret revokes it without affecting the account's other tokens. So 
 valid while the meter's pods are replaced. See decision 99.
 """
 
-import asyncio
-import time
-from base64 import b64decode
 from typing import Final, NamedTuple
 
-from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.cli.join.member import LABEL, JoinFailed, Member
+from quotaapi.cli.register.account_access import token_secret, wait_for_token
 from quotaapi.cli.register.objects import describe, path_of
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.objects import remove
@@ -20,9 +17,6 @@ from quotaapi.kube.objects import remove
 _SECRET: Final = {"apiVersion": "v1", "kind": "Secret"}
 _LAST_USED: Final = "kubernetes.io/legacy-token-last-used"
 """The label that kube-apiserver puts on a token's Secret when it first accepts the token."""
-
-_WAIT_SECONDS: Final = 60
-_POLL_SECONDS: Final = 0.2
 
 
 class IssuedToken(NamedTuple):
@@ -34,24 +28,17 @@ class IssuedToken(NamedTuple):
 
 
 async def issue(client: KubeClient, member: Member) -> IssuedToken:
-    """Creates a token for the member's account. Raises JoinFailed or KubeError."""
+    """Creates a token for the member's account. Raises ClusterAccessError or KubeError."""
     earlier = await _secrets(client, member)
     metadata = {
         "name": f"{_prefix(member)}{max(earlier, default=0) + 1}",
         "namespace": member.home,
         "labels": {LABEL: member.name},
-        "annotations": {"kubernetes.io/service-account.name": member.account},
     }
-    secret: Object = {**_SECRET, "metadata": metadata, "type": "kubernetes.io/service-account-token"}
+    secret = token_secret(member.account, metadata)
     await client.request("POST", _collection(member), secret)
-    deadline = time.monotonic() + _WAIT_SECONDS
-    while time.monotonic() < deadline:
-        data = dict_at((await client.request("GET", path_of(secret))).body, "data")
-        if "token" in data:
-            return IssuedToken(b64decode(data["token"]).decode(), b64decode(data.get("ca.crt", "")), len(earlier))
-        await asyncio.sleep(_POLL_SECONDS)
-    await remove(client, path_of(secret))
-    raise JoinFailed(f"no token was issued within {_WAIT_SECONDS} s: check the hub's kube-controller-manager")
+    token, cluster_ca = await wait_for_token(client, secret)
+    return IssuedToken(token, cluster_ca, len(earlier))
 
 
 async def revoke_old(client: KubeClient, member: Member) -> list[str]:

@@ -10,6 +10,7 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -17,6 +18,7 @@ from apis.group import GROUP
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at
 from apis.meta.values import Object
+from quotaapi.apiserver.options.config import Config
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
 from quotaapi.cli.parser import CommandParser, unreadable_files
 from quotaapi.cli.register import certificate_check
@@ -33,11 +35,13 @@ from quotaapi.cli.register.objects import (
     serving_secret,
 )
 from quotaapi.cli.register.roles import secret_reader_binding
+from quotaapi.cli.register.server_files import server_kubeconfig, server_token_secret, write_server_files
 from quotaapi.cli.register.serving_secret import current_or_new, find_serving
 from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError, Refused
 from quotaapi.kube.kube_api import ClusterAccessError
+from quotaapi.kube.kubeconfig import load_context
 from quotaapi.kube.objects import remove
 
 _AGGREGATION: Final = "/apis/apiregistration.k8s.io/v1"
@@ -48,8 +52,8 @@ _ABOUT: Final = {
     "certificate and the APIService. It requires "
     "cluster-admin permissions. It is safe to run again: it changes only what differs, and "
     "renews a certificate if it is missing, about to expire or lacks a required name.",
-    "unregister": "Delete the objects that `quotaapi register` created, except the Namespace. The data "
-    "in etcd is kept.",
+    "unregister": "Delete the objects that `quotaapi register` created, except the Namespace. This revokes "
+    "the server's token. The data in etcd is kept.",
 }
 
 
@@ -88,6 +92,8 @@ def _options(command: str, arguments: Sequence[str]) -> argparse.Namespace:
     options = parser.parse_args(arguments)
     if command == "register" and options.chart and (options.ca_file or options.dry_run):
         parser.error("--chart cannot be combined with --ca-file or --dry-run")
+    if command == "register" and options.data_dir and (options.chart or not options.external_name):
+        parser.error("--data-dir is for a server outside the cluster: it needs --external-name, and excludes --chart")
     if command == "register" and options.ca_file:
         for fault in unreadable_files([("--ca-file", options.ca_file)]):
             parser.error(fault)
@@ -105,9 +111,15 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
     add(
         "--port",
         type=int,
-        default=443,
         metavar="N",
-        help="port of the Service, or of HOST (default 443)",
+        help="port of the Service, or of HOST (default 443, or 8443 with --data-dir)",
+    )
+    add(
+        "--data-dir",
+        type=Path,
+        metavar="DIR",
+        help="write a new serving certificate and a token of the server's ServiceAccount to this "
+        "directory, where `quotaapi serve` finds them",
     )
     add(
         "--ca-file",
@@ -133,7 +145,8 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _run_register(options: argparse.Namespace) -> None:
-    location = ServiceLocation(options.namespace, options.external_name, options.port)
+    port = options.port or (Config().secure_port if options.data_dir else ServiceLocation().port)
+    location = ServiceLocation(options.namespace, options.external_name, port)
     if options.chart:
         asyncio.run(_with_client(options, lambda client: register_chart(client, location, options.wait)))
         return
@@ -141,9 +154,11 @@ def _run_register(options: argparse.Namespace) -> None:
     if options.ca_file:
         certificate_check.check_bundle(given, location.server_names[0], f"--ca-file {options.ca_file}")
     if options.dry_run:
-        _print(registration(location, given), secret=not given)
+        token = [server_token_secret(location)] if options.data_dir else []
+        _print([*registration(location, given), *token], secret=not given)
         return
-    asyncio.run(_with_client(options, lambda client: _register(client, location, given)))
+    work = partial(_register_with_files, options) if options.data_dir else _register
+    asyncio.run(_with_client(options, lambda client: work(client, location, given)))
 
 
 def _run_unregister(options: argparse.Namespace) -> None:
@@ -161,7 +176,7 @@ def _print(objects: Sequence[Object], *, secret: bool) -> None:
     print("---\n".join(codec.encode_yaml(obj).decode() for obj in objects), end="")
 
 
-async def _with_client(options: argparse.Namespace, work: Callable[[KubeClient], Awaitable[None]]) -> None:
+async def _with_client(options: argparse.Namespace, work: Callable[[KubeClient], Awaitable[object]]) -> None:
     kubeconfig = kubeconfig_of(options)
     source = kubeconfig or "the pod's service account"
     try:
@@ -196,13 +211,31 @@ async def _require_kube_apiserver(client: KubeClient, source: object) -> None:
     )
 
 
-async def _register(client: KubeClient, location: ServiceLocation, given: bytes) -> None:
+async def _register_with_files(
+    options: argparse.Namespace, client: KubeClient, location: ServiceLocation, given: bytes
+) -> None:
+    kubeconfig = kubeconfig_of(options)
+    own = load_context(kubeconfig, overrides_of(options)).cluster if kubeconfig else {}
+    if not own.get("server", "").startswith("https://"):
+        raise RegistrationFailed("--data-dir needs a kubeconfig with kube-apiserver's HTTPS address")
+    # Fail early, because an APIService without a server keeps namespaces from being deleted.
+    options.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+    options.data_dir.chmod(0o700)
+    # No CronJob comes back in the certificate's last month, so each run renews it.
+    serving = await _register(client, location, given, renew=True)
+    write_server_files(options.data_dir, await server_kubeconfig(client, location, own), serving)
+    print(f"wrote the server's credentials to {options.data_dir}, where `quotaapi serve` finds them")
+
+
+async def _register(
+    client: KubeClient, location: ServiceLocation, given: bytes, *, renew: bool = False
+) -> ServiceCertificate:
     if given:
         await _check_given(client, location, given)
         serving = ServiceCertificate(ca_bundle=given)
     else:
         found = await find_serving(client, location)
-        serving = current_or_new(found, found.ca_bundle, location, datetime.now(UTC))
+        serving = current_or_new(ServiceCertificate() if renew else found, found.ca_bundle, location, datetime.now(UTC))
     objects = registration(location, serving.ca_bundle)
     for obj in objects:
         print(await apply(client, obj))
@@ -212,6 +245,7 @@ async def _register(client: KubeClient, location: ServiceLocation, given: bytes)
         print(await apply(client, serving_secret(location, serving)))
     certificates = serving.ca_bundle.count(b"BEGIN CERTIFICATE")
     print(f"registered {objects[-1]['metadata']['name']} with {certificates} CA(s) in its caBundle")
+    return serving
 
 
 async def _check_given(client: KubeClient, location: ServiceLocation, bundle: bytes) -> None:
@@ -246,5 +280,5 @@ def _created_objects(location: ServiceLocation) -> Sequence[Object]:
     """Returns the objects that `register` creates. The namespace is left out, because it may contain other objects."""
     _, *objects = registration(location, b"")
     # If this binding were left behind, the next registration could read Secrets without anyone having chosen that.
-    objects.insert(0, secret_reader_binding(NAME, location.namespace))
-    return [*reversed(objects), serving_secret(location, ServiceCertificate())]
+    reader = secret_reader_binding(NAME, location.namespace)
+    return [server_token_secret(location), *reversed(objects), reader, serving_secret(location, ServiceCertificate())]

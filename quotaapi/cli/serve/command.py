@@ -15,6 +15,7 @@ import uvloop
 
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.auth.token_file import TokenFileError
+from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
 from quotaapi.apiserver.observability.event_loop import dump_at_signal
 from quotaapi.apiserver.offload import shorten_switch_interval
 from quotaapi.apiserver.options.config import ConfigError
@@ -68,7 +69,7 @@ async def _serve(config: QuotaConfig, clock: Callable[[], datetime]) -> None:
     for signum in stop_signals():
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
     dump_at_signal()
-    new_store = config.embedded_etcd and not any(config.data_dir.glob("*"))
+    new_store = config.embedded_etcd and set(config.data_dir.glob("*")) <= set(RegistrationFiles.of(config.data_dir))
     await serve(config, stop, partial(_post_start, new_store=new_store), clock)
 
 

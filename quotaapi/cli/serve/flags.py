@@ -3,11 +3,13 @@
 import argparse
 import re
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from apis.group import GROUP
 from apis.meta.types.names import label_key
+from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
 from quotaapi.apiserver.options.config import ConfigError, validate
 from quotaapi.cli.etcd_flags import server_urls
 from quotaapi.cli.parser import (
@@ -62,7 +64,8 @@ def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> QuotaConf
         if "kubeconfig" in given:
             raise ConfigError("--stand-alone and --kubeconfig are mutually exclusive")
     elif "kubeconfig" not in given:
-        given["in_cluster"] = in_pod
+        _add_registration(given)
+        given["in_cluster"] = in_pod and "kubeconfig" not in given
     verbosity = given.pop("v", 0)
     if verbosity >= _LOG_DEBUG:
         given.setdefault("log_level", "DEBUG")
@@ -73,6 +76,17 @@ def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> QuotaConf
     validate(config)
     validate_plugins(config)
     return config
+
+
+def _add_registration(given: dict[str, Any]) -> None:
+    """Adds the files that `quotaapi register` has left in the data directory to the given flags."""
+    files = RegistrationFiles.of(given.get("data_dir", QuotaConfig().data_dir))
+    # A server in a pod doesn't use the directory, and may have no access to it.
+    with suppress(PermissionError):
+        if files.kubeconfig.exists():
+            given["kubeconfig"] = files.kubeconfig
+            if files.cert.exists() and given.keys().isdisjoint(("tls_cert_file", "tls_private_key_file")):
+                given.update(tls_cert_file=files.cert, tls_private_key_file=files.key)
 
 
 def add_serve_flags(parser: argparse.ArgumentParser) -> None:
@@ -116,7 +130,8 @@ def _add_cluster_flags(add: _Add) -> None:
     add(
         "--kubeconfig", type=Path, metavar="FILE",
         help="kubeconfig of the kube-apiserver that authenticates and authorizes requests "
-        "(default: the pod's service account; outside a pod, the server runs stand-alone)",
+        "(default: the one that `quotaapi register` left in --data-dir, or else the pod's service "
+        "account; without either, the server runs stand-alone)",
     )  # fmt: skip
     add(
         "--stand-alone", action="store_true",

@@ -111,9 +111,14 @@ def served(
         for name, at in (("data", port), ("replica", reserved_port(cluster)))
     )
     with server:
-        for holds in (_available, _discovered, _aggregated):
-            cluster.wait(partial(holds, cluster))
+        wait_until_served(cluster)
         yield Environment(cluster, server, replica, etcd_url)
+
+
+def wait_until_served(cluster: RealCluster) -> None:
+    """Waits until the cluster's users can use a server that has just been registered and started."""
+    for holds in (_available, _discovered, _aggregated):
+        cluster.wait(partial(holds, cluster))
 
 
 def _serving_pair(cluster: RealCluster, directory: Path) -> Pair:

@@ -11,6 +11,7 @@ from apis.meta.encoding.codec import decode_json
 from apis.meta.types.times import parse_duration
 from quotaapi import __version__
 from quotaapi.__main__ import main
+from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
 from quotaapi.apiserver.options.config import ConfigError
 from quotaapi.cli.serve.flags import add_serve_flags, config_of, parse
 from quotaapi.quotaserver.config import QuotaConfig
@@ -246,3 +247,19 @@ def test_an_impossible_choice_of_admission_plugins_is_refused(options, facts) ->
         parse(options.split())
 
     assert mentions(str(refused.value), *facts)
+
+
+def test_a_registration_in_the_data_directory_is_used_unless_flags_say_otherwise(tmp_path) -> None:
+    files = RegistrationFiles.of(tmp_path)
+    own = tmp_path / "own"
+    for path in (*files, own):
+        path.write_text("content")
+
+    def used(*flags: str) -> tuple[object, ...]:
+        config = parse([f"--data-dir={tmp_path}", *flags])
+        return config.kubeconfig, config.tls_cert_file, config.tls_private_key_file
+
+    assert used() == files
+    assert used("--stand-alone") == (None, None, None)
+    assert used(f"--kubeconfig={own}") == (own, None, None)
+    assert used(f"--tls-cert-file={own}", f"--tls-private-key-file={own}") == (files.kubeconfig, own, own)

@@ -1,0 +1,149 @@
+"""The two documented commands put a server behind kube-apiserver, and keep it there."""
+
+import shlex
+import ssl
+import stat
+import subprocess
+import sys
+from base64 import urlsafe_b64decode
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+import yaml
+
+from apis.meta.encoding.codec import decode_json
+from quotaapi.apiserver.certificates.authorities import first_expiry
+from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import RealCluster, try_create
+from tests.helpers.kubernetes.environment import quotaapi, wait_until_served
+from tests.helpers.kubernetes.people import refusal, user_with_role
+from tests.helpers.network.ports import reserved_port
+from tests.helpers.objects.builders import a_binding, a_core
+from tests.helpers.server.process import GROUP_PATH, ROOT
+from tests.helpers.server.python_process import python
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+
+EXAMPLES = ROOT / "hack/examples"
+
+
+@dataclass(frozen=True)
+class Site:
+    cluster: RealCluster
+    register: list[str]
+    port: int
+    files: RegistrationFiles
+
+    def read_as_new_user(self) -> subprocess.CompletedProcess[bytes]:
+        """Sends a request for which the server has no cached decision."""
+        return self.cluster.kubectl("get", "--raw", f"{GROUP_PATH}/cloudprofiles", f"--as={uuid4()}", check=False)
+
+    def certificate(self) -> str:
+        return ssl.get_server_certificate(("127.0.0.1", self.port))
+
+    def doctor(self) -> subprocess.CompletedProcess[str]:
+        return python.run("-m", "quotaapi", "doctor", f"--kubeconfig={self.cluster.admin}")
+
+
+@pytest.fixture(scope="module")
+def site(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    directory = tmp_path_factory.mktemp("without-helm")
+    data = directory / "data"
+    with (
+        running_etcd(directory / "etcd") as etcd,
+        RealCluster(kube_bin, directory / "cluster", etcd.endpoint) as cluster,
+    ):
+        port = reserved_port(cluster)
+        local = {"$HOST": "localhost", "::": "127.0.0.1", "8443": str(port), "quotaapi.data": str(data)}
+        lines = example("docs/tasks/stand-alone.md", "two-commands").splitlines()
+        register, serve = ([local.get(word, word) for word in line.split()] for line in lines)
+        quotaapi(cluster, *register[1:])
+        with subprocess.Popen([sys.executable, "-m", *serve], cwd=ROOT) as server:
+            try:
+                wait_until_served(cluster)
+                yield Site(cluster, register[1:], port, RegistrationFiles.of(data))
+            finally:
+                server.terminate()
+
+
+def test_a_member_creates_one_shoot_and_has_a_second_refused(site: Site) -> None:
+    cluster = site.cluster
+    cluster.apply(a_core("Namespace", "garden-trial"), a_core("Namespace", "garden-blue"))
+    account = cluster.kubectl("create", *(f"-f={path}" for path in sorted(EXAMPLES.glob("[1-4]-*"))))
+    create = partial(cluster.kubectl, "create", config=user_with_role(cluster, "garden-blue", "edit", "alice"))
+
+    assert mentions(account.stderr.decode(), "garden-trial/trial-account", "not checked")
+    assert create(f"-f={EXAMPLES}/5-shoot.yaml").stderr == b""
+    assert "exceeded quota: trial-project" in refusal(create(f"-f={EXAMPLES}/6-shoot-too-large.yaml", check=False))
+
+    cluster.kubectl(*shlex.split(example("docs/gardener/accounts.md", "secret-reader"))[1:])
+    without_secret = a_binding(namespace="garden-blue")
+    cluster.wait(lambda: b"there is no Secret" in try_create(cluster, without_secret, "--dry-run=server").stderr)
+
+
+def test_the_credentials_are_private_the_servers_own_and_last_more_than_a_month(site: Site) -> None:
+    (entry,) = yaml.safe_load(site.files.kubeconfig.read_text())["users"]
+    claims = decode_json(urlsafe_b64decode(entry["user"]["token"].split(".")[1] + "==")).value
+    expiry = first_expiry(site.certificate().encode())
+
+    assert {stat.S_IMODE(path.stat().st_mode) for path in site.files} == {0o600}
+    assert entry["user"].keys() == {"token"}
+    assert claims["sub"] == "system:serviceaccount:quotaapi:quotaapi"
+    assert "exp" not in claims
+    assert expiry is not None
+    assert expiry > datetime.now(UTC) + timedelta(days=300)
+
+
+def test_registering_again_renews_the_certificate_without_an_interruption(site: Site) -> None:
+    kubeconfig = site.files.kubeconfig.read_text()
+    old = site.files.cert.read_text()
+
+    def is_renewed() -> bool:
+        served = site.certificate()
+        assert site.read_as_new_user().stderr == b""
+        return served == site.files.cert.read_text() != old
+
+    quotaapi(site.cluster, *site.register)
+
+    site.cluster.wait(is_renewed)
+    assert site.files.kubeconfig.read_text() == kubeconfig
+
+
+def test_a_refused_credential_is_named_and_registering_again_replaces_it(site: Site) -> None:
+    assert site.doctor().returncode == 0
+    site.cluster.kubectl("delete", "serviceaccount", "quotaapi", "-n", "quotaapi")
+    site.cluster.wait(lambda: site.read_as_new_user().returncode != 0)
+    error = refusal(site.read_as_new_user())
+    report = site.doctor()
+
+    quotaapi(site.cluster, *site.register)
+    site.cluster.wait(lambda: site.read_as_new_user().returncode == 0)
+
+    assert mentions(error, "refuses", "credential")
+    assert report.returncode == 1
+    assert mentions(report.stdout, "refuses", "credential", "quotaapi register")
+
+
+@pytest.mark.exhaustive
+def test_unregistering_revokes_the_token_for_good(site: Site, tmp_path: Path) -> None:
+    leaked = tmp_path / "kubeconfig"
+    leaked.write_bytes(site.files.kubeconfig.read_bytes())
+
+    def is_revoked() -> bool:
+        return b"logged in" in site.cluster.kubectl("get", "--raw=/api", config=leaked, check=False).stderr
+
+    quotaapi(site.cluster, "unregister")
+    site.cluster.wait(is_revoked)
+    quotaapi(site.cluster, *site.register)
+    wait_until_served(site.cluster)
+    site.cluster.wait(lambda: site.read_as_new_user().returncode == 0)
+
+    assert is_revoked()
