@@ -62,6 +62,7 @@ class Program:
             variable = self._compile(path, entry, "expression", self._scope)
             self._declare(f"variables.{entry['name']}", variable.evaluate)
         self._charges = [self._charge(path, entry) for path, entry in _entries(spec, "charges")]
+        self._charge_paths = frozenset(self.paths)
         self._paused_if = self._optional("spec", dict(spec), "pausedIf", self._scope)
 
     def evaluate(self, obj: Object, lookup: Lookup, cost_limit: int = COST_LIMIT) -> Usage:
@@ -82,6 +83,10 @@ class Program:
         if not isinstance(result, bool):
             raise self._paused_if.error("the result must be true or false")
         return result
+
+    def reads_the_same(self, new: Object, old: Object) -> bool:
+        """Reports whether two objects agree in all fields that the references, variables and charges read."""
+        return all(_follow(new, path) == _follow(old, path) for path in self._charge_paths)
 
     def _declare(self, name: str, compute: Evaluate) -> None:
         def read(frame: Frame) -> Any:
@@ -148,6 +153,15 @@ class Program:
             self.name_patterns.update(_name_patterns(tree))
             self.errors += [invalid(field, text, problem) for problem in _metrics_problems(tree)]
         return FieldExpression(field, text, program)
+
+
+def _follow(value: object, path: FieldPath) -> tuple[object, ...]:
+    """Returns a tuple with the value at a path, or an empty one. To an expression, a missing field isn't null."""
+    for name in path:
+        if not isinstance(value, dict) or name not in value:
+            return ()
+        value = value[name]
+    return (value,)
 
 
 def _hint(error: CompilationError, scope: Declarations) -> str:

@@ -51,6 +51,9 @@ spec:
     expression: >-
       variables.volumeTypes.map(t, t.name).distinct().transformMapEntry(i, name,
         {name: variables.volumeTypes.filter(t, t.name == name)[0].class})
+  # Many profiles list no volume types, although their worker groups have volumes.
+  - name: defaultClass
+    expression: "size(variables.volumeTypes) == 0 ? optional.of('standard') : optional.none()"
   # Each worker group with the class of its root volume. `builtIn` is the storage of its machine type.
   - name: groups
     expression: >-
@@ -91,7 +94,7 @@ spec:
     times: item.worker.maximum
     metrics: >-
       {
-        'storage.' + item.class.orValue(fail(
+        'storage.' + item.class.or(variables.defaultClass).orValue(fail(
           'worker group ' + item.worker.name + ' needs a volume.type that the cloud profile lists, not "'
           + item.worker.?volume.?type.orValue('') + '"')):
         item.worker.?volume.?size.or(item.builtIn.size).orValue(fail(
@@ -107,7 +110,8 @@ spec:
           has(item.volume.type)
           ? variables.volumeClasses[?item.volume.type].or(item.group.builtIn.class)
           : item.group.class
-        ).orValue(fail('data volume ' + item.volume.name + ' needs a type that the cloud profile lists')):
+        ).or(variables.defaultClass).orValue(fail(
+          'data volume ' + item.volume.name + ' needs a type that the cloud profile lists')):
         item.volume.size
       }
 ---

@@ -9,10 +9,10 @@ from apis.garden.v1beta1.metering.meter import PODS, WARN
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError
-from quotaapi.kube.keys import key_of
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.claims import rule
 from quotaapi.meter.inventory.cache import Inventory
-from quotaapi.meter.inventory.evaluator import version_of
+from quotaapi.meter.inventory.evaluator import PricedObject, version_of
 from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.webhook import refusals
 
@@ -33,19 +33,22 @@ async def price_request(
     if for_pod:
         priced = priced.covered()
     before: Usage | str | None = None
+    resumes = False
     if old is not None:
         claim = inventory.claims.values.get(key_of(old))
         priced = inventory.node_prices.priced(priced, claim)
         was = inventory.node_prices.priced(await evaluator.current(old, now_seconds), claim)
-        # When a paused object resumes, all of its spending is new.
         resumes = was.price.is_paused and not priced.price.is_paused
-        before = {} if resumes else was.amounts(limited)
+        before = was.amounts(limited)
     amounts = priced.amounts(limited)
     if isinstance(amounts, str):
-        if old and isinstance(before, str) and (shrinks or _is_harmless(new, old)):
+        if not (old and isinstance(before, str) and (shrinks or _is_harmless(inventory, new, old))):
+            raise refusals.forbidden(inventory, key_of(new), f"it cannot be priced: {amounts}")
+        if not resumes:
             return None
-        raise refusals.forbidden(inventory, key_of(new), f"it cannot be priced: {amounts}")
-    increase = set(rule.excess(amounts, before if isinstance(before, dict) else {}))
+        amounts = await _last_charge(inventory, key_of(new), priced)
+    # When a paused object resumes, all of its spending is new.
+    increase = set(rule.excess(amounts, before if isinstance(before, dict) and not resumes else {}))
     if not increase:
         return None
     devices = inventory.pricer.device_types(priced.price)
@@ -74,12 +77,22 @@ async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
     return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
 
 
-def _is_harmless(new: Object, old: Object) -> bool:
+async def _last_charge(inventory: Inventory, key: Key, priced: PricedObject) -> Usage:
+    """Returns the charge of an object that can't be priced, which only its claim remembers. Raises KubeError."""
+    context = inventory.context
+    claim = inventory.claims.values.get(key)
+    if claim is None:  # The cache may not have been filled yet.
+        claim = await inventory.review_store.get(key, context.namespaces.charged_to(key.namespace))
+    return inventory.charges.cost(priced, claim, context.limited)
+
+
+def _is_harmless(inventory: Inventory, new: Object, old: Object) -> bool:
     """Reports whether an update can be admitted even though the object can't be priced.
 
-    That is the case if the update only changes the metadata or the status, or if the object is being deleted.
-    Admitting any other update would let the object grow for free. For example, an object can't be priced
-    while it refers to a missing template.
+    That is the case if the update changes nothing that the charge depends on, or only the metadata or the status,
+    or if the object is being deleted. Admitting any other update would let the object grow for free.
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
-    return changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata")
+    if changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata"):
+        return True
+    return inventory.pricer.keeps_charge(new, old, inventory.context.settings.unix_time())

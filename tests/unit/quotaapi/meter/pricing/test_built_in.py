@@ -314,3 +314,13 @@ def test_a_node_costs_its_capacity() -> None:
     found = cost_of(a_meter("nodes"), {"metadata": {}, "status": {"capacity": capacity}})
 
     assert found == nanos({"nodes.cpu": 8, "nodes.memory": "32Gi", "nodes.gpu": 2})
+
+
+def test_an_update_of_a_built_in_amount_does_not_keep_the_charge() -> None:
+    pricer = Pricer(a_meter("persistentvolumeclaims", charges=[{"metrics": "fail('unknown')"}]))
+
+    def volume(size: str, **spec: str) -> Object:
+        return {"metadata": {}, "spec": {"resources": {"requests": {"storage": size}}, **spec}}
+
+    assert pricer.keeps_charge(volume("1Gi", volumeName="bound"), volume("1Gi"), 0)
+    assert not pricer.keeps_charge(volume("2Gi"), volume("1Gi"), 0)

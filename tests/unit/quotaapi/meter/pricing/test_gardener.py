@@ -4,6 +4,7 @@ import pytest
 
 from admission.meter_pricing.expression import Unpriceable
 from apis.meta.values import Object
+from quotaapi.meter.pricing.pricer import Pricer
 from tests.helpers.facts import mentions
 from tests.helpers.objects.prices import cost_of, nanos, shipped_meters
 
@@ -136,3 +137,26 @@ def test_a_large_shoot_on_a_large_profile_stays_within_the_cost_limit() -> None:
     found = cost_of(METER, obj, profile, own_profile(True, machineTypes=types))
 
     assert found.items() >= nanos({"cpu": 160, "machines": 80}).items()
+
+
+def test_volumes_have_a_default_class_if_the_profile_lists_no_volume_types() -> None:
+    profile = PROFILE | {"spec": {"machineTypes": PROFILE["spec"]["machineTypes"]}}
+    worker = group(dataVolumes=[{"name": "x", "type": "any", "size": "1Gi"}]) | {"volume": {"size": "30Gi"}}
+
+    assert cost_of(METER, shoot(worker), profile) == nanos(ONE_MACHINE | {"storage.standard": "31Gi"})
+    assert cost_of(METER, shoot(group("c")), profile) == nanos(ONE_MACHINE | {"storage.premium": "30Gi"})
+
+
+@pytest.mark.parametrize(
+    ("new", "is_kept"),
+    [
+        (shoot(group("retired"), hibernation={"enabled": True}), True),
+        (shoot(group("retired"), kubernetes={"version": "1.34.0"}), True),
+        (shoot(group("retired"), addons={"kubernetesDashboard": {"enabled": True}}), True),
+        (shoot(group("retired"), addons={"nginxIngress": {"enabled": True}}), False),
+        (shoot(group("retired"), cloudProfile=OWN), False),
+        (shoot(group("retired", maximum=2)), False),
+    ],
+)
+def test_an_update_keeps_the_charge_unless_it_changes_a_field_that_is_read(new: Object, is_kept: bool) -> None:
+    assert Pricer(METER).keeps_charge(new, shoot(group("retired")), 0) is is_kept
