@@ -190,6 +190,7 @@ def _binding(
         plural=f"{kind.lower()}s",
         singular=kind.lower(),
         short_names=(short_name,),
+        categories=("cloudaccounts",),  # Kubernetes has a resource named "bindings".
         schema=schema,
         columns=(
             Column("Secret", _secret_cell, description="The secret of the cloud-provider account."),

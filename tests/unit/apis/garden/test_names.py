@@ -8,6 +8,7 @@ from collections.abc import Sequence
 
 import pytest
 
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP
 from tests.helpers.objects.names_in_other_apis import ADD_ONS, BUILT_IN, GARDENER, KUBE_BIND, Kind
@@ -77,4 +78,6 @@ def test_our_names_that_other_kinds_share_are_known() -> None:
 
 
 def test_no_category_brings_a_cluster_into_delete_all() -> None:
-    assert [kind for kind, _ in OURS if kind.categories] == []
+    categories = {kind.plural: kind.categories for kind, _ in OURS if kind.categories}
+
+    assert categories == dict.fromkeys(BINDING_PLURALS.values(), ("cloudaccounts",))
