@@ -6,7 +6,6 @@ metadata:
   namespace: garden-trial
 spec:
   scope: secret
-  clusterLifetimeDays: 14
   metrics:
     cpu: "30"
     memory: 200Gi

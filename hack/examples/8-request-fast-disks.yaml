@@ -9,6 +9,8 @@ secretRef:
   name: trial-account
 quotas:
 - namespace: garden-trial
+  name: trial-total
+- namespace: garden-trial
   name: trial-project
 ---
 apiVersion: garden.sapcloud.io/v1beta1

@@ -44,3 +44,33 @@
     contact: fatima@example.com
     metrics: {requests.cpu: "640"}
     budget: {metrics: {cost: "30000"}}
+
+# The trial account. The CloudProfile and the quotas are those of hack/examples. Its projects are in trial.py.
+- kind: CloudProfile
+  metadata: {name: sky}
+  spec:
+    aws:
+      constraints:
+        machineTypes:
+        - {name: small, cpu: "2", gpu: "0", memory: 8Gi, pricePerHour: "0.09"}
+        - {name: large, cpu: "8", gpu: "0", memory: 32Gi, pricePerHour: "0.36"}
+        - {name: gpu, cpu: "8", gpu: "1", memory: 64Gi, pricePerHour: "2.49"}
+        volumeTypes:
+        - {name: disk, class: standard, pricePerGiHour: "0.0001"}
+        - {name: fast-disk, class: premium, pricePerGiHour: "0.0002"}
+- kind: Quota
+  metadata: {namespace: garden-trial, name: trial-total}
+  spec:
+    scope: secret
+    metrics: {cpu: "30", memory: 200Gi, storage.standard: 1Ti}
+- kind: Quota
+  metadata: {namespace: garden-trial, name: trial-project}
+  spec:
+    scope: project
+    clusterLifetimeDays: 14
+    metrics: {cpu: "20", gpu: "0", shoots: "5", storage.premium: "0"}
+- kind: ShootLimitRange
+  metadata: {namespace: garden-blue, name: small}
+  spec:
+    limits:
+    - {type: Worker, max: {machines: "5"}, maxLimitRequestRatio: {machines: "4"}}

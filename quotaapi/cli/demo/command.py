@@ -33,7 +33,7 @@ async def _serve(options: argparse.Namespace) -> None:
 
 async def _show_ui(listener: socket.socket, admin: AdminAccess) -> None:
     """Serves the web UI until cancelled."""
-    example = "kubectl quota -n vision-training"
+    example = "kubectl quota -n vision-training\n  kubectl get shoots -A"
     async with temporary.showing_ui(listener, admin, NOTICE, example) as directions:
         print(f"\n{NOTICE}\n\n{directions}\n\nCtrl-C stops the demo.", flush=True)
         await asyncio.Event().wait()

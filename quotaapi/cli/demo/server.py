@@ -18,6 +18,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.metering.meter_status import is_ready
+from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.repricing import follow_prices
@@ -116,7 +117,8 @@ async def _until_ready(client: KubeClient) -> None:
         while True:
             quotas = (await client.request("GET", path_of("quotas"))).body["items"]
             meters = (await client.request("GET", path_of("meters"))).body["items"]
-            if all(is_ready(obj["status"]) for obj in (*quotas, *meters)):
+            selecting = (quota for quota in quotas if selector_of(quota) is not None)
+            if all(is_ready(obj["status"]) for obj in (*selecting, *meters)):
                 return
             await asyncio.sleep(_POLL_SECONDS)
 

@@ -20,7 +20,7 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.cli.demo import company, story_requests
+from quotaapi.cli.demo import company, story_requests, trial
 from quotaapi.cli.demo.company import ADMINISTRATOR, DEPARTMENTS, Team
 from quotaapi.cli.demo.pods import Pods
 from quotaapi.cli.demo.story_requests import StoryRequest
@@ -49,6 +49,7 @@ def story(now: datetime) -> list[StoryRequest]:
         *map(pods.of_refused, company.REFUSED),
         _databases(now),
         _requests(now),
+        trial.trial_story(now),
         [_tight_budget(now, pods), _correction(now)],
     )
     past = sorted(parts, key=lambda request: request.at)
@@ -57,7 +58,8 @@ def story(now: datetime) -> list[StoryRequest]:
 
 def namespaces() -> list[Object]:
     """Returns the demo's Namespace objects, from which the stand-alone server learns their labels."""
-    labels: dict[str, dict[str, str]] = {"finance": {}}
+    labels: dict[str, dict[str, str]] = {"finance": {}, trial.SPONSOR: {}}
+    labels |= dict.fromkeys(trial.PROJECTS, {"cost-center": DEPARTMENTS["sales"].cost_center} | _METERED)
     for team in company.TEAMS:
         department = DEPARTMENTS[team.department]
         if team.cpus:

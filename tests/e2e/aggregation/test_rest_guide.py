@@ -23,4 +23,4 @@ def test_the_api_service_answers_as_the_guide_shows(cluster: RealCluster, tmp_pa
             follow_guide(f"export KUBECONFIG={cluster.admin}\n{connect}", tmp_path)
         finally:
             proxy.terminate()
-            cluster.kubectl("delete", "namespace", "garden-blue", "--wait=false", check=False)
+            cluster.kubectl("delete", "namespace/garden-yellow", "cloudprofile/sky", "--wait=false", check=False)

@@ -36,7 +36,8 @@ needs_curl_and_jq = pytest.mark.skipif(
 
 def follow_guide(connect: str, directory: Path) -> None:
     """Runs the commands `connect` and then all examples in one shell, and compares the output with the guide's."""
-    (directory / "hack").symlink_to(ROOT / "hack")
+    if not (directory / "hack").exists():
+        (directory / "hack").symlink_to(ROOT / "hack")
     program = example(PAGE, "python")
     (directory / "program.py").write_text(program)
     session = "".join(example(PAGE, name) for name in _SESSIONS)

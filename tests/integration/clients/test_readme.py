@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from configparser import ConfigParser
 from contextlib import contextmanager
 from pathlib import Path
+from urllib.parse import urljoin
 
 import pytest
 import requests
@@ -20,6 +21,7 @@ from apis.meta.values import Object
 from quotaapi.__main__ import main
 from quotaapi.cli.demo.command import NOTICE
 from tests.helpers.documented import example
+from tests.helpers.facts import mentions
 from tests.helpers.server.demo import Demo, lay_out_clone, running_demo
 from tests.helpers.server.process import ROOT
 
@@ -98,21 +100,38 @@ def running(script: str, clone: Path) -> Iterator[str]:
 
 
 @pytest.mark.skipif(not shutil.which("curl"), reason="there is no curl")
-@pytest.mark.usefixtures("kubectl_minor")
-def test_a_quota_and_a_binding_survive_a_restart_and_refuse_a_shoot_from_curl(clone: Path) -> None:
-    manifest = (ROOT / "hack/examples/trial/quota.yaml").read_text()
-    assert example("README.md", "trial-quota") == manifest
-    export, create, start_proxy, curl = example("README.md", "refused-shoot").split("$ ")[1:]
+def test_the_demo_refuses_a_shoot_from_kubectl_and_from_curl(demo: Demo, clone: Path) -> None:
+    create, start_proxy, curl = example("README.md", "refused-shoot").split("$ ")[1:]
     proxy, _, greeting = start_proxy.partition(" &\n")
-    serve = "exec hack/serve --secure-port=0"
 
     def run(command: str) -> str:
-        return in_shell([export, command], clone)
+        return in_second_shell(command, demo, clone)
 
-    with running(serve, clone):
-        assert_prints(create, run)
-    with running(serve, clone), running(f"{export}exec {proxy} --port=0", clone) as printed:
+    assert_prints(create, run)
+    with running(f"exec {proxy} --port=0 --kubeconfig={demo.kubeconfig}", clone) as printed:
         assert_prints(curl.replace(greeting.split()[-1], printed.split()[-1]), run)
+
+
+def test_the_demo_has_the_account_of_the_examples(demo: Demo, clone: Path) -> None:
+    paths = sorted((ROOT / "hack/examples").glob("[1-5]-*"))
+    examples = [decode_yaml(path.read_bytes()).value for path in paths]
+    printed = in_second_shell(f"kubectl get -o json -f {','.join(map(str, paths))}", demo, clone)
+
+    assert decode_yaml(example("README.md", "trial-binding").encode()).value.items() <= examples[3].items()
+    for expected, stored in zip(examples, decode_json(printed.encode()).value["items"], strict=True):
+        for field in ("spec", "secretRef", "quotas"):
+            assert stored.get(field) == expected.get(field)
+
+
+def test_the_web_ui_finds_the_account_and_its_projects(demo: Demo) -> None:
+    account = "/quotas/garden-trial/trial-total"
+    with requests.Session() as browser:
+        home = browser.get(demo.address, timeout=60)
+        found = browser.get(urljoin(home.url, "/search?q=trial-total"), timeout=60)
+        page = browser.get(urljoin(home.url, account), timeout=60)
+
+    assert account in found.text
+    assert mentions(page.text, "garden-trial/trial-account", "garden-blue", "garden-green", "garden-red")
 
 
 @pytest.mark.slow

@@ -15,12 +15,13 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.server import serve_demo
+from quotaapi.cli.demo.trial import PROJECTS
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
-LISTS = ("cloudprofiles", "quotarequests", "quotaclaims", "quotas")
+LISTS = ("shoots", "quotarequests", "quotaclaims", "quotas")
 GPU = "requests.nvidia.com/gpu"
 BUILDS = "namespaces/shop-ci/bills"
 
@@ -64,25 +65,27 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
 )
 async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now: datetime) -> None:
     found = await read_demo(tmp_path, now)
-    profiles, requests, claims, quotas = (found[plural]["items"] for plural in LISTS)
+    shoots, requests, claims, quotas = (found[plural]["items"] for plural in LISTS)
 
-    assert profiles == []
+    ends = (shoot["metadata"]["annotations"]["shoot.garden.sapcloud.io/expirationTimestamp"] for shoot in shoots)
+    assert sorted((parse_rfc3339(end) - now).days for end in ends) == [0, 10, 12]
     phases = Counter(request["status"]["phase"] for request in requests)
-    assert phases == {"Pending": 2, "Granted": 1, "Denied": 1}
+    assert phases == {"Pending": 2, "Granted": 2, "Denied": 1}
     assert sum("running" not in claim["status"] for claim in claims) == 3
-    status = {quota["metadata"]["name"]: quota["status"] for quota in quotas}
+    status = {quota["metadata"]["name"]: quota.get("status", {}) for quota in quotas}
     assert status["speech"]["used"][GPU] == status["speech"]["hard"][GPU]
     assert (status["language"]["used"][GPU], status["vision"]["used"][GPU]) == ("40", "34")
     not_enforced = {
         name: condition["reason"]
         for name, quota_status in status.items()
-        for condition in quota_status["conditions"]
+        for condition in quota_status.get("conditions", ())
         if condition["type"] == "Enforced" and condition["status"] != "True"
     }
     assert not_enforced == {"recommendations": QUOTA_ONLY_WARNS}
     budgets = {
         quota["spec"]["quotaRef"]["name"]: quota["status"]["budget"]["metrics"]["cost"]
         for quota in found["appliedquotas"]["items"]
+        if not quota["status"]["bindings"]
     }
     assert budgets.pop("students")["state"] == "Exhausted"
     overrun = {name: cost["exhaustionTime"] for name, cost in budgets.items() if "exhaustionTime" in cost}
@@ -144,6 +147,8 @@ async def test_new_prices_apply_to_everything_that_is_running(tmp_path: Path) ->
         prices = [{"metric": GPU, "perHour": "1"}]
         await client.request("PATCH", meter, {"spec": {"prices": prices}}, content_type=MERGE_PATCH)
         await until(has_applied_them, seconds=120)
+        for project in PROJECTS:  # Their prices come from the CloudProfile.
+            await client.request("DELETE", f"/apis/{GARDEN_V1BETA1}/namespaces/{project}/shoots")
         (usage,) = (await client.request("GET", f"/apis/{GARDEN_V1BETA1}/usagereports")).body["items"]
         running.update(usage["total"]["running"])
         await client.close()
