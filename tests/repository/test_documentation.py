@@ -102,6 +102,19 @@ def test_the_pages_and_sections_that_code_and_messages_name_exist() -> None:
     assert missing == []
 
 
+def test_each_requirement_names_a_module_and_a_test_that_exist() -> None:
+    lines = (ROOT / "docs/gardener/requirements.md").read_text().splitlines()
+    rows = [line for line in lines if line.startswith("|") and not line.startswith(("| Requirement", "| ---"))]
+
+    assert rows
+    for row in rows:
+        found = re.search(r'\(\.\./\.\./(\S+)\) \| \S+\(\.\./\.\./(tests/\S+) "(test_\w+)"\)', row)
+        assert found, row
+        module, test_file, test = found.groups()
+        assert (ROOT / module).is_file()
+        assert f"def {test}(" in sources()[ROOT / test_file], test
+
+
 def test_the_examples_that_tests_ask_for_exist() -> None:
     """Finds a missing example without running its test, which may need a cluster."""
     asked = {

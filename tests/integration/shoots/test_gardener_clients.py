@@ -1,4 +1,4 @@
-"""Differences to the predecessor that docs/gardener/migration.md describes and that may affect clients."""
+"""Differences from Gardener's former API server that may affect clients. See docs/gardener/requirements.md."""
 
 import pytest
 
