@@ -4,32 +4,30 @@ import asyncio
 
 import pytest
 
-from tests.helpers.clients.api import Api
+from tests.helpers.clients.api import Api, Object
 from tests.helpers.kubernetes.metering import Metering, create_pod, pods_in
 from tests.helpers.meter.pods import STARTED
 from tests.helpers.objects.builders import a_pod
 from tests.helpers.waiting import until
 
-pytestmark = pytest.mark.e2e
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1800)]
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
 WORKERS = 10
 
 
-async def run_to_completion(api: Api, name: str, namespace: str) -> None:
+async def run_to_completion(api: Api, name: str, namespace: str, *stages: Object) -> None:
     answer = await create_pod(api, a_pod(name, namespace))
     assert answer.status == 201, answer
-    for patch in (STARTED, {"status": {"phase": "Succeeded"}}):
+    for patch in (*stages, {"status": {"phase": "Succeeded"}}):
         answer = await api.request("PATCH", f"{pods_in(namespace)}/{name}/status", patch, headers=MERGE)
         assert answer.status == 200, answer
 
 
 @pytest.mark.exhaustive
 async def test_a_namespace_with_6000_finished_pods_admits_the_next(metering: Metering, api: Api) -> None:
-    team = metering.team({"pods": "1M"})
+    team = metering.team({"pods": "100"})
     (namespace,) = team.namespaces
-    metering.start()
-    metering.enforce(team.meter())
     numbers = iter(range(6000))
 
     async def work() -> None:
@@ -37,7 +35,9 @@ async def test_a_namespace_with_6000_finished_pods_admits_the_next(metering: Met
             await run_to_completion(api, f"done-{number}", namespace)
 
     await asyncio.gather(*(work() for _ in range(WORKERS)))
-    await team.until_used(api, {"pods": "0"})
+    metering.start("--reservation-timeout=5s")
+    metering.enforce(team.meter())
+    metering.wait_ready("pods")
 
     assert (await create_pod(api, a_pod("next", namespace))).status == 201
     assert len(team.claims()) == 1
@@ -53,7 +53,7 @@ async def test_no_step_of_a_pipeline_is_refused(metering: Metering, api: Api, st
     async with api.watch("Quota", home) as events:
         for number in range(steps):
             namespace = team.namespaces[number // 2 % 2]
-            await run_to_completion(api, f"step-{number}", namespace)
+            await run_to_completion(api, f"step-{number}", namespace, STARTED)
             # After a consistent list, kube-apiserver has sent the event. A meter that answers has then read it.
             await api.request("GET", pods_in(namespace), params={"fieldSelector": "status.phase=Running"})
             assert all(meter.is_ready() for meter in meters)
