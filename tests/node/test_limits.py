@@ -12,7 +12,7 @@ from tests.node.node import TIMEOUT, Node, until
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
 
 
-def test_the_installation_guide_ends_with_a_refused_deployment(node: Node) -> None:
+def test_the_installation_guide_leads_to_a_refused_deployment(node: Node) -> None:
     try:
         for step in ("label", "quota", "deployment"):
             node.shell(example("docs/tasks/install.md", step))
