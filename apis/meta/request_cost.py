@@ -40,6 +40,9 @@ class Ticket:
     def free_seats(self) -> None:
         """Lets the user's other requests run, because this one now only waits."""
 
+    async def start_read(self) -> None:
+        """Waits until a read may start, or continue after `free_seats`. Raises a 429 error if that takes too long."""
+
 
 _UNLIMITED = Ticket(lambda: None)
 

@@ -25,6 +25,7 @@ from typing import Final, ParamSpec, TypeVar
 
 from apis.meta import errors
 from apis.meta.storage.record import Record
+from quotaapi.apiserver.pacing import pause
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -144,7 +145,7 @@ async def in_parts(
         size += len(record.body)
         if at > start and (at - start >= max_records or size > max_bytes):
             yield records[start:at]
-            await asyncio.sleep(0)
+            await pause()
             start = at
             size = len(record.body)
     if start < len(records):

@@ -32,6 +32,7 @@ from apis.meta import metrics
 from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.server import Implementation, Server
 from quotaapi.apiserver.endpoints.handlers.verbs import Verb
+from quotaapi.apiserver.pacing import Pacer
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
@@ -217,6 +218,7 @@ def _report_sources(
         views=views,
         workloads=WorkloadRecorder(stack.reader, stack.transactor, views, server.clock),
         dependencies=dependencies,
+        pacer=Pacer(server.mutations.wait_idle),
         billing_labels=config.billing_labels,
     )
 

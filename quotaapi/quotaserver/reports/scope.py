@@ -14,17 +14,20 @@ from enum import Enum, auto
 
 from apis.garden.storage_keys import namespace_ledgers_prefix, object_key
 from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta import errors
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request.query import Query
+from quotaapi.quotaserver.ledger_indexes import LEDGERS_BY_QUOTA
 from quotaapi.quotaserver.reports.parameters import (
     invalid,
     label_parameter,
     namespace_parameter,
     quota_parameter,
 )
+from quotaapi.quotaserver.reports.queueing import MAX_SMALL_NAMESPACES
 from quotaapi.quotaserver.reports.sources import ReportSources
 
 
@@ -100,3 +103,17 @@ def hides_ledgers(sources: ReportSources, scope: ReportScope) -> bool:
         return scope.is_missing
     ledgers = sources.cached(namespace_ledgers_prefix(scope.namespace))
     return any(sources.views.selection(ledger).uid not in ("", scope.namespace_uid) for ledger in ledgers)
+
+
+async def is_large(sources: ReportSources, scope: ReportScope) -> bool:
+    """Estimates whether a report has to read the records of many namespaces. Raises storage errors."""
+    if scope.namespace:
+        return False
+    if not scope.quota:
+        return True
+    reader = sources.reader
+    if await reader.get(object_key(QUOTA.plural, *scope.quota.split("/")), resource_version=0) is None:
+        return True  # Only the history knows the size of a deleted quota.
+    selected = reader.by_hidden_index(LEDGERS_BY_QUOTA, scope.quota)
+    in_use = reader.by_index(QUOTA_USAGE.plural, "quota", scope.quota, limit=MAX_SMALL_NAMESPACES + 1)
+    return max(len(selected), len(in_use)) > MAX_SMALL_NAMESPACES

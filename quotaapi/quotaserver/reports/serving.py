@@ -5,6 +5,7 @@ on the quota itself isn't enough, because ordinary users need it in order to lis
 """
 
 from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import TypeAlias
 
@@ -15,6 +16,7 @@ from apis.meta.api_group import Subresource
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Unavailable
+from apis.meta.user import ANONYMOUS, UserInfo
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
@@ -22,6 +24,7 @@ from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.apiserver.endpoints.request.negotiation import accepted
 from quotaapi.apiserver.endpoints.request.query import Query, parse
 from quotaapi.apiserver.endpoints.response import transform
+from quotaapi.apiserver.pacing import pause
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
@@ -29,6 +32,7 @@ from quotaapi.quotaserver.reports.parameters import refuse_unknown
 from quotaapi.quotaserver.reports.scope import (
     ReportScope,
     cluster_scope,
+    is_large,
     namespace_scope,
     quota_scope,
 )
@@ -79,11 +83,11 @@ class ReportRest(ComputedRest):
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
 
-    async def of_quota(self, namespace: str, name: str, query_string: str) -> Page:
+    async def of_quota(self, namespace: str, name: str, query_string: str, user: UserInfo = ANONYMOUS) -> Page:
         """Returns the report for a quota and its descendants. Raises StatusError."""
         given = parse(query_string)
         refuse_unknown(given, self.subresource.query)
-        query = list_query(self.resource, query_string)
+        query = replace(list_query(self.resource, query_string), user=user)
         try:
             return await self._page(await quota_scope(self._sources, namespace, name, given), given, query)
         except interpret.LOWER_ERRORS as error:
@@ -93,23 +97,31 @@ class ReportRest(ComputedRest):
         """Responds to a request for the quota's subresource."""
         info = exchange.info
         representation = accepted(exchange.header("Accept"))
-        page = await self.of_quota(info.namespace, info.name, info.query)
+        page = await self.of_quota(info.namespace, info.name, info.query, exchange.user)
         resource = api.group.for_tables(self.resource)
         return await transform.list_response(exchange, resource, page, representation)
 
     async def _page(self, scope: ReportScope, given: Query, query: ListQuery) -> Page:
+        sources = self._sources
+        # Some tools search every kind for a label. Reports have no labels, so there is nothing to compute.
+        if not query.labels.matches({}):
+            return Page([], await sources.reader.current_version())
+        queue = sources.large_reports if await is_large(sources, scope) else sources.small_reports
+        async with queue.seat(query.user):
+            with sources.pacer.pacing():
+                return await self._compute(scope, given, query)
+
+    async def _compute(self, scope: ReportScope, given: Query, query: ListQuery) -> Page:
         # This also gives the watch cache a moment to catch up with etcd.
         version = await self._sources.reader.current_version()
         if not self._sources.reader.synced:
             raise Unavailable("the watch cache has not been loaded")
-        # Some tools search every kind for a label. Reports have no labels, so there is nothing to compute.
-        if not query.labels.matches({}):
-            return Page([], version)
         page = await self._read(self._sources, ReportRequest(scope, given, self._sources.dependencies.clock()))
         resource = self.resource
         facts_of = selection.extract(resource)
         records = []
         for item in page.items:
+            await pause()
             metadata = item["metadata"]
             key = object_key(resource.plural, metadata.get("namespace", ""), metadata["name"])
             if query.fields.empty or query.fields.matches(facts_of(key, item).fields):

@@ -1,7 +1,7 @@
 """The data and settings from which reports are computed."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from admission.quota.dependencies import Dependencies
 from admission.quota.model.view_cache import ViewCache
@@ -9,14 +9,16 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from apis.meta.storage.transactor import Transactor
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.apiserver.pacing import Pacer
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
+from quotaapi.quotaserver.reports.queueing import ReportQueue
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 from storage.interface import Backend, Reader
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ReportSources:
-    """What reports can read. `reader` is the watch cache, and `backend` is etcd, which also has past days."""
+    """What a server's reports share. `reader` is the watch cache, and `backend` is etcd, which has the past days."""
 
     reader: Reader
     transactor: Transactor
@@ -26,7 +28,10 @@ class ReportSources:
     views: ViewCache
     workloads: WorkloadRecorder
     dependencies: Dependencies
+    pacer: Pacer
     billing_labels: Sequence[str] = ()
+    large_reports: ReportQueue = field(default_factory=lambda: ReportQueue(seats=2))
+    small_reports: ReportQueue = field(default_factory=lambda: ReportQueue(seats=4))
 
     def cached(self, prefix: str) -> Sequence[Record]:
         """Returns the cached records under a key prefix. Raises Unavailable until the cache has been loaded."""

@@ -16,6 +16,7 @@ from admission.quota.model.view_cache import ViewCache
 from apis.garden.v1beta1.register import RESOURCES, SHOOT
 from quotaapi.apiserver.auth.stand_alone import UncheckedReferences
 from quotaapi.apiserver.offload import ThreadOffload
+from quotaapi.apiserver.pacing import Pacer
 from quotaapi.apiserver.registry.metadata import new_uid, random_suffix
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.selection import extracts
@@ -122,6 +123,7 @@ async def a_stored_registry(
         views=ViewCache(),
         workloads=WorkloadRecorder(stack.reader, stack.transactor, ViewCache(), clock),
         dependencies=dependencies,
+        pacer=Pacer(lambda _seconds: asyncio.sleep(0)),
         billing_labels=BILLING_LABELS,
     )
     computed = computed_kinds(

@@ -23,7 +23,6 @@ days before a quota selected a namespace. `reports/accounts.py` decides what is 
 longer retained aren't read at all.
 """
 
-import asyncio
 from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from datetime import date, timedelta
 from functools import cache
@@ -48,6 +47,7 @@ from apis.garden.storage_keys import (
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.ledger_indexes import IDLE_BY_USAGE, LEDGERS_BY_QUOTA
 from quotaapi.quotaserver.reports.accounts import is_about_quotas
 from quotaapi.quotaserver.reports.bill.month_spending import MonthSpending, Runs
@@ -61,9 +61,6 @@ _KEYS_PER_READ: Final = 100
 
 _DECODED_DAYS: Final = 10_000
 """The approximate number of `Day`s that are in memory at once. Each takes 1 to 2 KB."""
-
-_ACCOUNTS_PER_STEP: Final = 20
-"""The number of accounts to decode before yielding to other tasks. This is a few milliseconds of work."""
 
 DaysOfDate = tuple[date, dict[str, Day]]
 """A date, and the spending of each account that has spent anything on that date."""
@@ -109,10 +106,10 @@ class DaysReader:
         """
         now_millis = millis_of(self._query.now)
         found = {}
-        async for some in in_parts(ledgers):
-            for ledger in some:
-                if (books := books_of(ledger, self._sources.views.selection)) is not None:
-                    found[account_of(ledger.key)] = books.advanced(now_millis)
+        for ledger in ledgers:
+            if (books := books_of(ledger, self._sources.views.selection)) is not None:
+                found[account_of(ledger.key)] = books.advanced(now_millis)
+            await pause()
         return found
 
     async def days(self, books: Mapping[str, Books], first: date, last: date) -> AsyncGenerator[DaysOfDate, None]:
@@ -123,7 +120,7 @@ class DaysReader:
             for start in range(0, len(dates), step):
                 for of_date in (await _decoded(month, dates[start : start + step])).items():
                     yield of_date
-                    await asyncio.sleep(0)
+                    await pause()
 
     async def runs(self, books: Mapping[str, Books], first: date, last: date) -> AsyncGenerator[Runs, None]:
         """Yields the same spending as `days`, without line items, in runs of days that have the same owners.
@@ -133,10 +130,9 @@ class DaysReader:
         has_metric = cache(self._query.has_metric)
         for dates in _by_month(first, last):
             month = await self._month(books, dates[0], dates[-1], with_items=False)
-            for number, runs in enumerate(month.runs(has_metric)):
+            for runs in month.runs(has_metric):
                 yield runs
-                if number % _ACCOUNTS_PER_STEP == 0:
-                    await asyncio.sleep(0)
+                await pause()
 
     async def _month(self, books: Mapping[str, Books], first: date, last: date, *, with_items: bool) -> MonthSpending:
         accounts = await self._accounts(books, first)
@@ -182,13 +178,18 @@ class DaysReader:
         return records + await self._read(overflow)
 
     async def _range(self, prefix: str) -> list[Record]:
-        return [record async for page in read_pages(self._backend, prefix, revision=0) for record in page]
+        records: list[Record] = []
+        async for page in read_pages(self._backend, prefix, revision=0):
+            records += page
+            await pause()
+        return records
 
     async def _read(self, keys: Sequence[str]) -> list[Record]:
         records: list[Record] = []
         for start in range(0, len(keys), _KEYS_PER_READ):
             _, snapshots = await self._backend.read(keys[start : start + _KEYS_PER_READ])
             records += (found.record for found in snapshots.values() if found.record is not None)
+            await pause()
         return records
 
     def _namespace_ledgers(self, accounts: Iterable[str]) -> list[Record]:
@@ -213,11 +214,10 @@ def _by_month(first: date, last: date) -> list[list[date]]:
 async def _decoded(month: MonthSpending, dates: Sequence[date]) -> dict[date, dict[str, Day]]:
     """Returns the spending on some consecutive dates, by date and account."""
     found: dict[date, dict[str, Day]] = {when: {} for when in dates}
-    for number, account in enumerate(month.accounts):
+    for account in month.accounts:
         for day in month.days(account, dates[0], dates[-1]):
             found[day.date][account] = day
-        if number % _ACCOUNTS_PER_STEP == 0:
-            await asyncio.sleep(0)
+        await pause()
     return found
 
 

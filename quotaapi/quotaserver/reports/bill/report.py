@@ -4,12 +4,10 @@ Everything but the rows covers the whole period, on every page. A bill by day ca
 builds those of the days on the page. Its totals then come from a second, much faster pass that ignores dates.
 """
 
-import asyncio
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import aclosing
 from dataclasses import replace
 from datetime import date, timedelta
-from typing import Final
 
 from admission.quota.history.spending_history import KEPT_DAYS
 from admission.quota.model.books import Books
@@ -19,6 +17,7 @@ from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.accounts import visible_quotas
 from quotaapi.quotaserver.reports.bill.comparison import Comparison, read_comparison
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
@@ -35,9 +34,6 @@ from quotaapi.quotaserver.reports.parameters import continue_token
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
-
-_ROWS_PER_STEP: Final = 250
-"""The number of rows to format before yielding to other tasks. This is a few milliseconds of work."""
 
 
 async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPage:
@@ -76,6 +72,7 @@ async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPag
     if gaps:
         bill["gaps"] = [gap.fields() for gap in gaps]
     if has_forecast(query):
+        await pause()
         bill["forecast"] = forecast(query, sums, books)
     if comparison:
         comparison.add_totals(bill, sums)
@@ -137,6 +134,7 @@ async def _page(
     query: BillQuery, sums: BillSums, whole: BillSums, comparison: Comparison | None
 ) -> tuple[list[Object], str]:
     """Returns the rows of the page, and the token for the next page if there is one."""
+    await pause()
     start = query.page_start
     cost_before = sum((cost for when, cost in whole.daily_costs().items() if when < start), ZERO)
     lines = [line for line in sums.lines(cost_before) if line.position > query.after]
@@ -184,6 +182,5 @@ async def _collected(rows: Iterable[Object]) -> list[Object]:
     collected = []
     for row in rows:
         collected.append(row)
-        if len(collected) % _ROWS_PER_STEP == 0:
-            await asyncio.sleep(0)
+        await pause()
     return collected

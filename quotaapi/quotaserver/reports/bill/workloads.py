@@ -14,6 +14,7 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.reports.bill import MAX_NAMED_ROWS, WORKLOAD_DAYS
 from apis.garden.v1beta1.reports.groupings import BY_WORKLOAD, OBJECT_LABEL_PREFIX
 from apis.meta.types.units import ZERO, NanoHours
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 from quotaapi.quotaserver.workloads.heavy_hitters import HeavyHitters, largest
@@ -49,6 +50,7 @@ class WorkloadSums:
                 costs = fitted(recorded.spent.get(query.group_by, {}), days[namespace].spent[COST])
                 for name, cost in costs.items():
                     self._costs.add(prefix + name, cost)
+            await pause()
 
     def take(self) -> dict[str, NanoHours]:
         """Returns the highest costs by name that were added since the previous call."""

@@ -7,7 +7,6 @@ reveal more than another.
 A report for a namespace or a quota looks up its records by key or by index, and doesn't scan those of other teams.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -30,6 +29,7 @@ from apis.garden.v1beta1.register import QUOTA_USAGE
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.ledger_indexes import selected_ledgers
 from quotaapi.quotaserver.reports.accounts import IncludedAccount, included_accounts
 from quotaapi.quotaserver.reports.scope import Access, ReportScope, hides_ledgers
@@ -153,7 +153,7 @@ async def _accounts(
             if scope.namespace in ("", namespace):
                 account = f"{namespace}/{usage_name(quota.namespace, quota.name)}"
                 yield _Account(account, owners, decode(charges.get(namespace)), bindings)
-        await asyncio.sleep(0)
+        await pause()
 
 
 def _namespace_ledgers(sources: ReportSources, scope: ReportScope, quotas: Mapping[str, QuotaView]) -> Sequence[Record]:

@@ -20,6 +20,7 @@ from apis.garden.v1beta1.reports.usagereport import revealed
 from apis.meta.storage.record import Record
 from apis.meta.types.units import Sums
 from apis.meta.values import Object
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.accounts import IncludedAccount
 from quotaapi.quotaserver.reports.scope import Access
 from quotaapi.quotaserver.reports.sources import ReportSources
@@ -44,6 +45,7 @@ async def add_namespace_rows(page: UsagePage, sources: ReportSources, query: Usa
             add(page.total.charge, charges[included.account])
         for name in included.groups:
             groups.setdefault(name, []).append(included)
+        await pause()
     details = _Details(sources, query, coverage)
     for name, accounts in groups.items():
         amounts = RowSum()

@@ -5,7 +5,6 @@ twice. So the groups then show the pods' requests, and leave out the CPUs, memor
 The Shoot's cost is still shown. A Shoot's own row always has its whole charge.
 """
 
-import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
@@ -24,6 +23,7 @@ from apis.meta.types.units import Nanos
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.accounts import IncludedAccount
 from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.reports.usage.charged_items import charged_item, group_of, is_within
@@ -91,7 +91,7 @@ async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverag
                 item = charged_item(sources, obj)
                 if is_within(item, query.within):
                     yield item, _amounts(item, record)
-        await asyncio.sleep(0)
+        await pause()
 
 
 async def _alike_in_clusters(sources: ReportSources, coverage: Coverage) -> _Objects:
@@ -117,7 +117,7 @@ async def _alike_in_clusters(sources: ReportSources, coverage: Coverage) -> _Obj
         for records in alike.values():
             item = charged_item(sources, records[0].object())
             yield item, _amounts(item, records[0], len(records))
-            await asyncio.sleep(0)
+            await pause()
 
 
 def _amounts(item: Object, record: Record, count: int = 1) -> RowSum:

@@ -6,7 +6,6 @@ pass over all rows. Only the candidates for the page stay in memory, and only th
 Rows are ranked by their running amounts, so a workload that has never started cannot look like a large spender.
 """
 
-import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from operator import attrgetter
@@ -17,6 +16,7 @@ from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.metric_names import measured
 from apis.garden.v1beta1.reports.groupings import Groupings
 from apis.meta.values import Object
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.parameters import (
     Position,
     continue_token,
@@ -28,9 +28,6 @@ MAX_AMOUNTS: Final = 25_000
 
 _RANK_DIGITS: Final = 48
 """The number of digits in a sort key. It is enough for any sum of amounts in nanos."""
-
-_ROWS_PER_STEP: Final = 25
-"""The number of rows to process before yielding to other tasks. This is at most a few milliseconds of work."""
 
 
 @dataclass(slots=True)
@@ -83,8 +80,7 @@ class UsagePage:
             if len(self._candidates) >= 2 * self._query.limit:
                 self._keep_first(self._query.limit)
         self._row_count += 1
-        if self._row_count % _ROWS_PER_STEP == 0:
-            await asyncio.sleep(0)
+        await pause()
 
     async def fields(self) -> Object:
         """Returns the report's `rows` and `total`, and its `remainder` if there are more rows."""
@@ -96,8 +92,7 @@ class UsagePage:
             size += len(row.amounts.charge) + len(rows[-1].get("limits", ()))
             if size >= MAX_AMOUNTS:
                 break
-            if len(rows) % _ROWS_PER_STEP == 0:
-                await asyncio.sleep(0)
+            await pause()
         self._keep_first(len(rows))
         fields: Object = {
             "rows": rows,

@@ -1,0 +1,119 @@
+"""Reports wait for writes and for each other, in bounded queues."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+
+from apis.meta.errors import StatusError
+from apis.meta.request_cost import TICKET
+from apis.meta.user import ANONYMOUS, UserInfo
+from quotaapi.apiserver.pacing import Pacer
+from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants, TenantTicket
+from quotaapi.quotaserver.reports import scope
+from quotaapi.quotaserver.reports.queueing import ReportQueue
+from tests.helpers.in_process.world import World
+from tests.helpers.objects.departments import RESEARCH
+
+FINANCE = UserInfo("finance")
+PLACES_PER_USER = 25
+
+
+@asynccontextmanager
+async def filled(queue: ReportQueue, user: UserInfo) -> AsyncIterator[list[int]]:
+    """Takes all of a user's places until the block ends, and yields the numbers of the reports that have a seat."""
+    seated = []
+
+    async def stay(number: int) -> None:
+        async with queue.seat(user):
+            seated.append(number)
+            await asyncio.Future()
+
+    tasks = [asyncio.ensure_future(stay(number)) for number in range(PLACES_PER_USER + 1)]
+    try:
+        async with asyncio.timeout(60):
+            with pytest.raises(StatusError) as refusal:
+                await tasks[-1]
+            assert refusal.value.code == 429
+            yield seated
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def test_only_two_users_get_a_seat_and_abandoned_reports_free_theirs() -> None:
+    queue = ReportQueue(seats=2)
+    for _ in range(10):
+        async with (
+            filled(queue, FINANCE) as first,
+            filled(queue, UserInfo("ada")) as second,
+            filled(queue, UserInfo("bob")) as third,
+        ):
+            assert (first, second, third) == ([0], [0], [])
+
+
+async def test_waiting_reports_do_not_use_up_a_tenants_reads() -> None:
+    tenants = Tenants("example.com", TenantLimits())
+    queue = ReportQueue(seats=2)
+    admitted = asyncio.Semaphore(0)
+
+    async def report() -> None:
+        ticket = TenantTicket(tenants, FINANCE)
+        TICKET.set(ticket)
+        await ticket.start_read()
+        admitted.release()
+        async with queue.seat(FINANCE):
+            ticket.release()
+
+    async with asyncio.TaskGroup() as tasks, queue.seat(FINANCE):
+        for _ in range(2 * tenants.limits.reads.seats):
+            tasks.create_task(report())
+            await admitted.acquire()
+
+
+@pytest.mark.parametrize("plural", ["bills", "usagereports", "refusals"])
+@pytest.mark.parametrize(
+    ("parameters", "path", "is_large"),
+    [
+        ("", {}, True),
+        ("quota=platform/deleted", {}, True),
+        (f"quota={RESEARCH}", {}, True),
+        ("", {"quota": RESEARCH}, True),
+        ("", {"quota": "leads/vision"}, False),
+        ("", {"within": "vision"}, False),
+        ("namespace=vision", {}, False),
+    ],
+)
+async def test_a_report_only_queues_with_those_of_its_size(
+    world: World, monkeypatch: pytest.MonkeyPatch, plural: str, parameters: str, path: dict[str, str], is_large: bool
+) -> None:
+    monkeypatch.setattr(scope, "MAX_SMALL_NAMESPACES", 1)
+    sources = world.registry.sources
+    await sources.reader.current_version()
+    queues = {True: sources.large_reports, False: sources.small_reports}
+
+    async with filled(queues[not is_large], ANONYMOUS):
+        await world.read(plural, parameters, **path)
+    async with filled(queues[is_large], ANONYMOUS):
+        with pytest.raises(StatusError) as refusal:
+            await world.read(plural, parameters, **path)
+
+    assert refusal.value.code == 429
+
+
+@pytest.mark.parametrize("plural", ["bills", "usagereports"])
+async def test_a_report_waits_for_the_writes_in_progress(world: World, plural: str) -> None:
+    waits = []
+
+    async def wait_for_writes(seconds: float) -> None:
+        waits.append(seconds)
+
+    sources = replace(world.registry.sources, pacer=Pacer(wait_for_writes))
+    world.registry = replace(world.registry, sources=sources)
+
+    await world.read(plural)
+
+    assert waits
