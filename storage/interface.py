@@ -223,6 +223,13 @@ class Reader(Protocol):
         """
         ...
 
+    def uncached_version(self, folder: str) -> object:
+        """Returns a value that changes whenever the keys in a top-level uncached folder may have changed.
+
+        `folder` is a prefix such as `~days/`. Unlike a revision, a value never recurs, even after a restore.
+        """
+        ...
+
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> Sequence[Record]:
         """Looks up `value` in one of the cache's indexes, and returns up to `limit` matching records in key
         order.

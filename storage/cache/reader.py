@@ -68,6 +68,9 @@ class CacheReader:
         entries = self._cache.entries(prefix)
         return [entry.record for entry in entries] if entries else []
 
+    def uncached_version(self, folder: str) -> object:
+        return self._cache.uncached_version(folder)
+
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> Sequence[Record]:
         return self._cache.by_index(resource, index, value, limit=limit)
 

@@ -60,6 +60,7 @@ class WatchCache:
         self._window_bytes = max(window * BYTES_PER_EVENT, _MIN_WINDOW_BYTES)
         self.revision = 0
         self._hidden = HiddenStore({})
+        self._uncached_versions: dict[str, object] = {}
         self._stores = {prefix: ResourceStore(of) for prefix, of in self._extracts.items()}
         self._windows = {prefix: Window(window, 0) for prefix in self._extracts}
 
@@ -75,6 +76,7 @@ class WatchCache:
         """Like `load`, but takes the records from a `SnapshotBuilder` that was filled page by page."""
         self._stores, hidden = snapshot.build()
         self._hidden = HiddenStore(hidden)
+        self._uncached_versions.clear()
         floor = list_version(revision)
         self._windows = {prefix: Window(self._window_size, floor) for prefix in self._extracts}
         self.revision = revision
@@ -111,9 +113,12 @@ class WatchCache:
             max(windows, key=_BYTES_OF).shrink()
 
     def _apply_hidden(self, raw: RawEvent) -> None:
-        if raw.record is None:
+        if raw.key.startswith(UNCACHED):
+            folder, _, _ = raw.key.partition("/")
+            self._uncached_versions.pop(f"{folder}/", None)
+        elif raw.record is None:
             self._hidden.remove(raw.key)
-        elif not raw.key.startswith(UNCACHED):
+        else:
             self._hidden.put(raw.record)
 
     @staticmethod
@@ -162,6 +167,9 @@ class WatchCache:
             return store.under(prefix, start_after) if store.entries else []
         records = self._hidden.under(prefix)
         return [CachedObject(record, _NO_FACTS) for record in records if record.key > start_after]
+
+    def uncached_version(self, folder: str) -> object:
+        return self._uncached_versions.setdefault(folder, object())
 
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> list[Record]:
         store = self._stores.get(self._prefixes.get(resource, ""))

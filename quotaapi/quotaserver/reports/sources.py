@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from typing import Any, Final
 
 from admission.quota.dependencies import Dependencies
 from admission.quota.model.view_cache import ViewCache
@@ -12,8 +13,11 @@ from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.apiserver.pacing import Pacer
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.reports.queueing import ReportQueue
+from quotaapi.quotaserver.reports.remembered import Remembered
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 from storage.interface import Backend, Reader
+
+_CLOSED_DAYS_BYTES: Final = 48 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,6 +36,8 @@ class ReportSources:
     billing_labels: Sequence[str] = ()
     large_reports: ReportQueue = field(default_factory=lambda: ReportQueue(seats=2))
     small_reports: ReportQueue = field(default_factory=lambda: ReportQueue(seats=4))
+    closed_days: Remembered[Any] = field(default_factory=lambda: Remembered(_CLOSED_DAYS_BYTES))
+    """The sums that `bill/closed_days.py` remembers."""
 
     def cached(self, prefix: str) -> Sequence[Record]:
         """Returns the cached records under a key prefix. Raises Unavailable until the cache has been loaded."""

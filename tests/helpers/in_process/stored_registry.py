@@ -30,6 +30,7 @@ from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
 from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.server import computed_kinds
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
+from storage.cache.reflector import Reflector
 from storage.interface import Reader
 from storage.stack import build
 from tests.helpers.fakes.memory_backend import MemoryBackend
@@ -58,6 +59,7 @@ class StoredRegistry:
     evaluator: QuotaEvaluator
     recorder: RefusalRecorder
     """The recorder only stores refusals when the test calls its `flush` method."""
+    reflector: Reflector
 
 
 @asynccontextmanager
@@ -151,6 +153,7 @@ async def a_stored_registry(
             sources,
             evaluator,
             recorder,
+            stack.reflector,
         )
     finally:
         for task in tasks:

@@ -18,18 +18,17 @@ from dataclasses import replace
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Final
 
-from admission.quota.history.month_records import Run
 from admission.quota.history.spending_history import KEPT_DAYS
 from admission.quota.model.books import Books
 from admission.quota.model.spending import DAY, millis_of
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, Groupings
 from apis.meta.values import Object
+from quotaapi.quotaserver.reports.bill.closed_days import sums_of_days, sums_of_past
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from quotaapi.quotaserver.reports.bill.forecast import daily_costs
 from quotaapi.quotaserver.reports.bill.gaps import read_gaps
-from quotaapi.quotaserver.reports.bill.month_spending import between
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 from quotaapi.quotaserver.reports.bill.rows import Line, money, nearest_cent
 from quotaapi.quotaserver.reports.bill.sums import BillSums
@@ -133,31 +132,35 @@ async def _sums(
     first = max(query.first, query.scope.since)
     # This can be after the end of a shorter month.
     same_day = query.first + timedelta(query.now.day - 1)
-    millis = millis_of(query.now) % DAY
-    # If only its totals are needed, the cheapest grouping will do.
-    whole = BillSums(replace(query, group_by=BY_NAMESPACE) if is_running else query)
-    part = BillSums(query)
-    async with aclosing(DaysReader(sources, query).runs(books, first, query.last)) as all_runs:
-        async for runs in all_runs:
-            whole.add_runs(runs)
-            if is_running:
-                begun = between(runs, first, same_day)
-                part.add_runs({account: _prorated(run, same_day, millis) for account, run in begun.items()})
+    if is_running:
+        whole, part = await _split_month(sources, query, books, first, same_day)
+    else:
+        whole = await sums_of_days(sources, query, books, first, query.last)
+        part = whole
     booked = await booked_corrections(sources, query.scope, first, query.last)
     for when in sorted(booked):
         own = [correction for correction in booked[when] if correction.days[0] >= query.first]
         whole.add_corrections(when, own)
-        if when <= same_day:
+        if is_running and when <= same_day:
             part.add_corrections(when, own)
-    return whole, part if is_running else whole
+    return whole, part
 
 
-def _prorated(run: Run, day: date, millis: int) -> Run:
-    """If a run ends on `day`, reduces that day to the share of its first `millis` milliseconds."""
-    if run.dates[-1] != day:
-        return run
-    spent = {metric: [*column[:-1], column[-1] * millis // DAY] for metric, column in run.spent.items()}
-    return Run(run.dates, spent, run.owners)
+async def _split_month(
+    sources: ReportSources, query: BillQuery, books: Mapping[str, Books], first: date, same_day: date
+) -> tuple[BillSums, BillSums]:
+    """Returns a month's totals without rows, and its sums up to the current time on `same_day`."""
+    one_day = timedelta(1)
+    ranges = ((first, same_day - one_day), (same_day, same_day), (same_day + one_day, query.last))
+    visible = ((max(start, first), min(end, query.last)) for start, end in ranges)
+    before, during, after = await sums_of_past(sources, query, books, *visible)
+    whole = BillSums(query)
+    for sums in (before, during, after):
+        whole.merge_totals(sums)
+    part = BillSums(query)
+    await part.merge(before)
+    await part.merge(during, millis=millis_of(query.now) % DAY)
+    return whole, part
 
 
 def _compared(cost: int, previous: int) -> Object:

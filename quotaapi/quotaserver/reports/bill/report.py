@@ -19,6 +19,7 @@ from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.accounts import visible_quotas
+from quotaapi.quotaserver.reports.bill.closed_days import sums_of_days
 from quotaapi.quotaserver.reports.bill.comparison import Comparison, read_comparison
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
@@ -114,11 +115,8 @@ async def _totals(sources: ReportSources, query: BillQuery, books: Mapping[str, 
 
 async def _sums_of_runs(sources: ReportSources, query: BillQuery, books: Mapping[str, Books]) -> BillSums:
     first, last = _stored_days(query)
-    sums = BillSums(query)
     corrections = await booked_corrections(sources, query.scope, first, last)
-    async with aclosing(DaysReader(sources, query).runs(books, first, last)) as all_runs:
-        async for runs in all_runs:
-            sums.add_runs(runs)
+    sums = await sums_of_days(sources, query, books, first, last)
     for when in sorted(corrections):
         sums.add_corrections(when, corrections[when])
     return sums

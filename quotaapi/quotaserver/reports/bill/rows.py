@@ -7,6 +7,7 @@ the same way on whichever page it is, and whatever is spent on later days.
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import date
 from itertools import groupby
 from operator import attrgetter
 from typing import Final
@@ -49,6 +50,11 @@ class Group:
     exclusive: Amounts = field(default_factory=dict)
     """For a quota, the part of `spent` that `exclusive.py` assigns to it."""
     parent: str = ""
+    parent_date: date = date.min
+
+    def note_parent(self, parent: str, when: date) -> None:
+        """Records a quota's parent on one day. The latest day counts, in whichever order the days are added."""
+        self.parent_date, self.parent = max((self.parent_date, self.parent), (when, parent))
 
     @property
     def period_cost(self) -> NanoHours:

@@ -9,20 +9,22 @@ periods, as a budget does. Forecasts and comparisons use that, since a refund fo
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date
 from functools import cache
 from operator import add
+from typing import Final
 
 from admission.quota.history.bookings import negated
 from admission.quota.history.month_records import Run
 from admission.quota.model.books import Day
-from admission.quota.model.spending import added
+from admission.quota.model.spending import DAY, added
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
 from apis.meta.types.units import ZERO, NanoHours
 from apis.meta.values import Object
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.accounts import IncludedAccount, included_accounts
 from quotaapi.quotaserver.reports.bill.corrections import BookedCorrection
 from quotaapi.quotaserver.reports.bill.exclusive import Billed, exclusive_parts
@@ -41,6 +43,11 @@ from quotaapi.quotaserver.reports.bill.rows import (
     sum_of,
     texts,
 )
+
+_EMPTY_BYTES: Final = 4096
+_ROW_BYTES: Final = 700
+_ENTRY_BYTES: Final = 100
+"""The memory for an amount, a label or a name in a collection, without the characters of its strings."""
 
 
 class BillSums:
@@ -92,7 +99,7 @@ class BillSums:
                 self._add_items(row_date, billed, days[billed.account])
                 continue
             found.append((billed, spent))
-        self._add_to_groups(row_date, found)
+        self._add_to_groups(row_date, found, when)
         if total:
             add_to(self._days.setdefault(when, {}), total)
 
@@ -107,9 +114,41 @@ class BillSums:
                 found.append((billed, spent))
                 if not billed.is_repeated:
                     self._add_to_days(run, spent)
-        self._add_to_groups("", found)
+        if found:
+            self._add_to_groups("", found, next(iter(runs.values())).dates[-1])
 
-    def _add_to_groups(self, row_date: str, found: Billed) -> None:
+    async def merge(self, later: "BillSums", *, millis: int = DAY) -> None:
+        """Adds the sums of later days, which must come from `add_runs` alone.
+
+        With `millis`, it adds only the share of that many milliseconds in a day.
+        """
+        self.merge_totals(later, millis=millis)
+        for key, other in later._groups.items():
+            group = self._groups[key]
+            add_to(group.spent, _prorated(other.spent, millis))
+            add_to(group.exclusive, _prorated(other.exclusive, millis))
+            group.labels = other.labels
+            if other.parent:
+                group.note_parent(other.parent, other.parent_date)
+            await pause()
+
+    def merge_totals(self, other: "BillSums", *, millis: int = DAY) -> None:
+        """Like `merge`, but leaves out the rows."""
+        self.namespaces |= other.namespaces
+        for when, spent in other._by_date().items():
+            add_to(self._days.setdefault(when, {}), _prorated(spent, millis))
+
+    def footprint(self) -> int:
+        """Estimates the bytes of memory that the sums from `add_runs` take, including their query."""
+        days = self._by_date()
+        # `_has_metric` also remembers the metrics that it has turned down.
+        size = _EMPTY_BYTES + _ROW_BYTES * (len(self._groups) + len(days) + self._has_metric.cache_info().currsize)
+        collections: list[Collection[str]] = [self.namespaces, self._query.metrics, *days.values()]
+        for group in self._groups.values():
+            collections += (group.spent, group.exclusive, group.labels.values())
+        return size + sum(_ENTRY_BYTES * len(names) + sum(map(len, names)) for names in collections)
+
+    def _add_to_groups(self, row_date: str, found: Billed, last_day: date) -> None:
         for billed, spent in found:
             for name in billed.groups:
                 group = self._groups[row_date, name]
@@ -118,12 +157,12 @@ class BillSums:
         if self._query.group_by == BY_QUOTA:
             for name, billed, part in exclusive_parts(found):
                 add_to(self._groups[row_date, name].exclusive, part)
-                self._note_parents(row_date, billed)
+                self._note_parents(row_date, billed, last_day)
 
-    def _note_parents(self, row_date: str, billed: IncludedAccount) -> None:
+    def _note_parents(self, row_date: str, billed: IncludedAccount, when: date) -> None:
         for quota in billed.quotas:
             if quota.parent in billed.groups:  # The bill of one quota must not name that quota's parent.
-                self._groups[row_date, quota.name].parent = quota.parent
+                self._groups[row_date, quota.name].note_parent(quota.parent, when)
 
     def _add_to_days(self, run: Run, metrics: Iterable[str]) -> None:
         columns = self._columns.setdefault(tuple(run.dates), {})
@@ -162,7 +201,7 @@ class BillSums:
         if self._query.group_by == BY_QUOTA:
             for name, billed, part in exclusive_parts(found):
                 add_to(self._line(self._groups[row_date, name], correction, billed).exclusive, part)
-                self._note_parents(row_date, billed)
+                self._note_parents(row_date, billed, correction.days[0])
 
     def _line(self, group: Group, correction: BookedCorrection, billed: IncludedAccount) -> CorrectionLine:
         """Returns a group's row for a Correction. Its shares only have separate rows if their labels differ."""
@@ -263,3 +302,9 @@ class BillSums:
         if not self._query.metrics:
             return spent
         return {metric: nanos for metric, nanos in spent.items() if self._has_metric(metric)}
+
+
+def _prorated(amounts: Amounts, millis: int) -> Amounts:
+    if millis == DAY:
+        return amounts
+    return {metric: share for metric, nanos in amounts.items() if (share := nanos * millis // DAY)}
