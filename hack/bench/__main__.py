@@ -30,7 +30,7 @@ _ROOT = Path(__file__).resolve().parents[2]
 
 def main() -> None:
     options = _parser().parse_args()
-    if not (options.history or options.fleet) and shutil.which("wrk") is None:
+    if not (options.history or options.fleet or options.existing) and shutil.which("wrk") is None:
         raise BenchError("wrk is not installed (Debian: apt-get install wrk)")
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -46,12 +46,15 @@ def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
     if options.summary:
         return _summary(options)
     if options.existing:
-        return existing_pods.tables(_ROOT, options.existing, options.replicas)
+        checkouts = {"this checkout": _ROOT} | ({"other checkout": options.against} if options.against else {})
+        return existing_pods.tables(checkouts, options.existing, options.replicas)
     if options.fleet:
         return fleet.tables(_ROOT, options.fleet, options.rounds)
     if options.history:
         company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
-        return SizeAndAge(_ROOT, options.against, company, options.history, options.rounds).tables()
+        return SizeAndAge(
+            _ROOT, options.against, company, options.history, options.rounds, only_main_views=options.main_views
+        ).tables()
     start = _of_meter if options.meter else _of_claims if options.claims else _of_servers
     return start(options, running).tables()
 
@@ -202,6 +205,7 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
         help="with --meter: also measure pods that arrive at N per second (default 2 8)",
     )
     add("--quotas", type=int, default=500, help="with --history: at least 12 (default %(default)s)")
+    add("--main-views", action="store_true", help="with --history: only the overview, two quotas and the bill")
     add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")
 
 
@@ -210,7 +214,7 @@ def _environment(options: argparse.Namespace) -> str:
     versions = [_describe(_ROOT)]
     if options.against:
         versions.append(f"other checkout: {_describe(options.against)}")
-    if not (options.claims or options.history or options.fleet):
+    if not (options.claims or options.fleet):
         versions.append(_first_line(str(servers.kube_apiserver_binary()), "--version"))
     versions.append(_first_line(servers.etcd_binary(), "--version").replace(" Version:", ""))
     cores = len(os.sched_getaffinity(0))

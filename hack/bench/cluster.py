@@ -20,7 +20,7 @@ from pathlib import Path
 from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME, METERED_CLUSTER
 from apis.group import GARDEN_V1BETA1
 from hack.bench import clients, servers
-from hack.bench.servers import TOKEN, BenchError, Process, Server
+from hack.bench.servers import TOKEN, BenchError, Etcd, Process, Server
 from hack.bench.workloads import AGGREGATED_SHOOTS, API_VERSION, Object
 from tests.helpers.network.balancer import Balancer
 from tests.helpers.network.ports import reserved_port
@@ -87,6 +87,26 @@ class Cluster:
         self.parts[role].append(started)
         return started
 
+    def _register(self, program: str, port: int, directory: Path) -> None:
+        """Registers a quotaapi server on a local port, and writes its certificate and key to `directory`."""
+        _run(program, "register", self._admin, "--external-name=localhost", f"--port={port}")
+        secret = self.request("GET", "/api/v1/namespaces/quotaapi/secrets/quotaapi-serving")
+        for name in ("tls.crt", "tls.key"):
+            (directory / name).write_bytes(b64decode(secret["data"][name]))
+
+    def _serve_command(self, program: str, port: int, store: Etcd) -> list[str]:
+        files = store.directory
+        return [
+            *(program, "serve", self._account("quotaapi"), f"--etcd-servers={store.url}"),
+            *("--bind-address=127.0.0.1", f"--secure-port={port}", f"--data-dir={files}/{port}"),
+            *(f"--tls-cert-file={files}/tls.crt", f"--tls-private-key-file={files}/tls.key"),
+        ]
+
+    def _account(self, name: str) -> str:
+        path = f"/api/v1/namespaces/quotaapi/serviceaccounts/{name}/token"
+        token = self.request("POST", path, {"spec": {"expirationSeconds": 24 * 3600}})["status"]["token"]
+        return self._kubeconfig(name, token)
+
     def _kubeconfig(self, user: str, token: str) -> str:
         """Writes a kubeconfig file, and returns the `--kubeconfig` flag that points to it."""
         cluster = {"server": self.api.url, "insecure-skip-tls-verify": True}
@@ -115,10 +135,7 @@ class Installation(Cluster):
         self.etcd = running.enter_context(servers.etcd())
         self.parts["server's etcd"] = [self.etcd]
         self._server_ports, front = self._service()
-        _run(self._program, "register", self._admin, "--external-name=localhost", f"--port={front}")
-        secret = self.request("GET", "/api/v1/namespaces/quotaapi/secrets/quotaapi-serving")
-        for name in ("tls.crt", "tls.key"):
-            (self.etcd.directory / name).write_bytes(b64decode(secret["data"][name]))
+        self._register(self._program, front, self.etcd.directory)
         for port in self._server_ports:
             self.start_server(port)
         wait("the group is served", lambda: servers.is_healthy(f"{self.api.url}/apis/{API_VERSION}"))
@@ -148,12 +165,7 @@ class Installation(Cluster):
         return total
 
     def start_server(self, port: int) -> Process:
-        files = self.etcd.directory
-        command = [
-            *(self._program, "serve", self._account("quotaapi"), f"--etcd-servers={self.etcd.url}"),
-            *("--bind-address=127.0.0.1", f"--secure-port={port}", f"--data-dir={files}/{port}"),
-            *(f"--tls-cert-file={files}/tls.crt", f"--tls-private-key-file={files}/tls.key"),
-        ]
+        command = self._serve_command(self._program, port, self.etcd)
         return self._start("server", command, f"https://127.0.0.1:{port}/readyz")
 
     def start_meters(self) -> None:
@@ -189,10 +201,6 @@ class Installation(Cluster):
         kubectl = str(servers.kube_apiserver_binary().with_name("kubectl"))
         cache = f"--cache-dir={self.api.directory}"
         _run(kubectl, self._admin, cache, "create", "--validate=false", "-f-", stdin=objects)
-
-    def _account(self, name: str) -> str:
-        path = f"/api/v1/namespaces/quotaapi/serviceaccounts/{name}/token"
-        return self._kubeconfig(name, self.request("POST", path, {})["status"]["token"])
 
     def _service(self) -> tuple[list[int], int]:
         """Returns a port for each replica, and a front port that balances connections across them like a Service.

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from hack.bench import clients, pods, workloads
+from hack.bench.members import API, READY
 from hack.bench.servers import Server
 from hack.bench.workloads import API_VERSION, Object, Write
 
@@ -77,8 +78,22 @@ class Company:
             yield TeamNamespace(f"workspace-{number}", f"team-{team}", f"department-{department}")
 
     def manifests(self) -> list[Object]:
-        """Returns the Namespace manifests, from which a stand-alone server reads the namespaces' labels."""
-        return [workloads.namespace(workspace.namespace, workspace.labels) for workspace in self.team_namespaces()]
+        """Returns the Namespaces. They are older than the history, or their users wouldn't be allowed to see it."""
+        manifests = [workloads.namespace(workspace.namespace, workspace.labels) for workspace in self.team_namespaces()]
+        for manifest in manifests:
+            manifest["metadata"] |= {"uid": manifest["metadata"]["name"], "creationTimestamp": "2020-01-01T00:00:00Z"}
+        return manifests
+
+    def report_capacity(self, server: Server) -> None:
+        """Creates the claims' MeteredCluster, with enough nodes for them."""
+        path = f"{API}/meteredclusters"
+        status = {
+            "clusterUID": "east",
+            "allocatable": {"cpu": str(self.claims), "memory": f"{2 * self.claims}Gi"},
+            "meters": [{"name": "pods", "observedGeneration": 1, "conditions": [READY]}],
+        }
+        create = Write(path, workloads.manifest("MeteredCluster", "east", spec={}))
+        asyncio.run(clients.send(server, [create, Write(f"{path}/east/status", {"status": status}, "PATCH")], 1))
 
     def create_quotas(self, server: Server) -> None:
         """Creates the Meter and the quotas, parents first."""

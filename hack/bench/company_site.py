@@ -11,7 +11,7 @@ import re
 import signal
 import subprocess
 import time
-import urllib.request
+from base64 import b64encode
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
@@ -20,6 +20,7 @@ from pathlib import Path
 from hack.bench import clients, past_days, servers
 from hack.bench.cluster import wait
 from hack.bench.company import FIRST_TEAM_PATH, Company
+from hack.bench.company_cluster import CompanyCluster, Person
 from hack.bench.report import say
 from hack.bench.servers import TOKEN, BenchError, Server
 from hack.bench.workloads import Object
@@ -45,6 +46,8 @@ class Site:
         self.figures: dict[str, list[float]] = defaultdict(list)
         self.verify_peak_mb = 0.0
         self._checkout = checkout
+        self._running = running
+        self._cluster: CompanyCluster | None = None
         self.etcd = running.enter_context(servers.etcd(past_days.ETCD_FLAGS))
         self._serving = running.enter_context(ExitStack())
         say(f"{name}: creating {company.quotas:,} quotas")
@@ -52,6 +55,7 @@ class Site:
         # step.
         self.server = self._serving.enter_context(servers.quotaapi_on(self.etcd, name, checkout, flags=_PATIENT_SERVER))
         company.create_quotas(self.server)
+        company.report_capacity(self.server)
         self.restart()
         with self.measured("creating and starting all claims"):
             company.create_claims(self.server)
@@ -129,7 +133,7 @@ class Site:
         self._wait_quiet()
         etcd_before = self.etcd.cpu_seconds()
         command = [
-            self._program("quotaapi"),
+            self.program("quotaapi"),
             "verify",
             "--continue",
             f"--etcd-servers={self.etcd.url}",
@@ -155,38 +159,24 @@ class Site:
                 self.request("PATCH", FIRST_TEAM_PATH, patch)
                 self._wait_quiet()
 
-    def measure_overview(self) -> None:
-        """Measures the first visit to the start page of this checkout's web UI."""
-        command = [self._program("quotaapi"), "ui", *self._connection_flags()]
-        browser = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPCookieProcessor())
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as web_ui:
-            try:
-                address = next((line.strip() for line in web_ui.stdout or () if "token=" in line), "")
-                if not address:
-                    raise BenchError(f"the web UI of {self.name} did not start")
-                with (
-                    self.measured("overview"),
-                    browser.open(address, timeout=_WAIT_SECONDS) as page,
-                ):
-                    if b"team-" not in page.read():
-                        raise BenchError(f"the overview of {self.name} shows no team")
-            finally:
-                web_ui.kill()
+    def join_cluster(self) -> None:
+        """Puts the server behind a kube-apiserver from now on."""
+        with self.stopped():
+            self._cluster = CompanyCluster(self._checkout, self.company, self.etcd, self._running)
 
-    def measure_report(self, month: str) -> str:
-        """Measures `kubectl quota report -A` for a month such as `2026-11`, and returns its output."""
-        command = [self._program("kubectl-quota"), "report", "-A", f"--month={month}"]
-        with self.measured("last month's report"):
-            done = subprocess.run(
-                [*command, *self._connection_flags()],
-                capture_output=True,
-                text=True,
-                timeout=_WAIT_SECONDS,
-                check=False,
-            )
-        if done.returncode:
-            raise BenchError(f"the report of {self.name} failed:\n{done.stderr}")
-        return done.stdout
+    @property
+    def front(self) -> Server:
+        """The server that users connect to."""
+        return self._cluster.api if self._cluster else self.server
+
+    def cpu_seconds(self) -> float:
+        return self.server.cpu_seconds() + self.etcd.cpu_seconds()
+
+    def touch_history(self) -> None:
+        """Stores one record of the history again, which makes the server forget its sums, as midnight does."""
+        start, end = (b64encode(key).decode() for key in (b"/registry/~days/", b"/registry/~days0"))
+        (record,) = self.etcd_request("kv/range", {"key": start, "range_end": end, "limit": 1})["kvs"]
+        self.etcd_request("kv/put", {"key": record["key"], "value": record["value"]})
 
     def defragment(self) -> None:
         """Shrinks etcd's database to its live data."""
@@ -201,6 +191,8 @@ class Site:
         return asyncio.run(clients.request(self.etcd, "POST", f"/v3/{path}", body))
 
     def _serve(self, *flags: str) -> Server:
+        if self._cluster:
+            return self._serving.enter_context(self._cluster.serving(self.name, (*_PATIENT_SERVER, *flags)))
         server = servers.quotaapi_on(
             self.etcd,
             self.name,
@@ -222,9 +214,9 @@ class Site:
 
     def _wait_quiet(self) -> None:
         def is_quiet() -> bool:
-            before = self.server.cpu_seconds() + self.etcd.cpu_seconds()
+            before = self.cpu_seconds()
             time.sleep(_QUIET_SECONDS)
-            spent = self.server.cpu_seconds() + self.etcd.cpu_seconds() - before
+            spent = self.cpu_seconds() - before
             return spent < _QUIET_CORES * _QUIET_SECONDS
 
         wait(f"{self.name} is idle", is_quiet, _WAIT_SECONDS)
@@ -234,11 +226,11 @@ class Site:
         (count,) = re.findall(r"^quotaapi_resync_rounds_total (\S+)", metrics, re.MULTILINE)
         return int(float(count))
 
-    def _program(self, name: str) -> str:
+    def program(self, name: str) -> str:
         return str(self._checkout / ".venv/bin" / name)
 
-    def _connection_flags(self) -> Sequence[str]:
+    def connection_flags(self, person: Person) -> Sequence[str]:
         return (
-            *(f"--server={self.server.url}", f"--token={TOKEN}"),
+            *(f"--server={self.front.url}", f"--token={TOKEN}", f"--as={person.name}"),
             *("--insecure-skip-tls-verify", _NO_HURRY),
         )

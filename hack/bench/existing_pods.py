@@ -7,7 +7,7 @@ import json  # noqa: TID251 -- the benchmarks import nothing of the product
 import time
 import uuid
 from base64 import b64encode
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -25,16 +25,22 @@ _PODS_IN_NAMESPACE = 100
 _QUIET_WITHIN_SECONDS = 300
 
 
-def tables(checkout: Path, sizes: Sequence[int], replicas: int) -> Iterator[Table]:
+def tables(checkouts: Mapping[str, Path], sizes: Sequence[int], replicas: int) -> Iterator[Table]:
     """Measures a new cluster of each size. Raises BenchError if a Meter is Ready before all pods are charged."""
     for size in sizes:
-        with ExitStack() as running:
-            cluster = Installation(checkout, replicas, running)
-            _fill(cluster, size)
-            prepare_metering(cluster)
-            cluster.wait_quiet(_QUIET_WITHIN_SECONDS)
-            yield _table(f"a meter starts beside {size:,} pods", _first_start(cluster, size))
-            yield _table("then a further replica of each starts", _further_replicas(cluster))
+        first = Table(f"a meter starts beside {size:,} pods", list(checkouts))
+        further = Table("then a further replica of each starts", list(checkouts))
+        for name, checkout in checkouts.items():
+            with ExitStack() as running:
+                cluster = Installation(checkout, replicas, running)
+                _fill(cluster, size)
+                prepare_metering(cluster)
+                cluster.wait_quiet(_QUIET_WITHIN_SECONDS)
+                for row, value in _first_start(cluster, size):
+                    first.add(row, name, value)
+                for row, value in _further_replicas(cluster):
+                    further.add(row, name, value)
+        yield from (first, further)
 
 
 def _first_start(cluster: Installation, size: int) -> Iterator[tuple[str, float]]:
@@ -49,6 +55,7 @@ def _first_start(cluster: Installation, size: int) -> Iterator[tuple[str, float]
     yield "until the Meter is Ready, s", seconds
     cluster.wait_quiet(_QUIET_WITHIN_SECONDS)
     yield "until all is idle, s", time.perf_counter() - start
+    yield "CPU time, s: total", sum(cluster.cpu_seconds().values()) - sum(before.values())
     for part, after in cluster.cpu_seconds().items():
         yield f"CPU time, s: {part}", after - before.get(part, 0)
     for name, part in (
@@ -76,13 +83,6 @@ def _further_replicas(cluster: Installation) -> Iterator[tuple[str, float]]:
         yield f"{name}: RSS, MB", process.resident_mb()
         yield f"{name}: peak RSS, MB", process.peak_resident_mb()
     yield "etcd: peak RSS, MB", cluster.etcd.peak_resident_mb()
-
-
-def _table(title: str, rows: Iterator[tuple[str, float]]) -> Table:
-    table = Table(title, ["value"])
-    for row, value in rows:
-        table.add(row, "value", value)
-    return table
 
 
 def _fill(cluster: Cluster, size: int) -> None:

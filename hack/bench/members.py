@@ -20,7 +20,7 @@ RETRIED = (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE, HTTPSta
 WATCH_SECONDS = 45
 _HEARTBEAT_SECONDS = 15
 _STATUS_SECONDS = 60
-_READY = {
+READY = {
     "type": "Ready",
     "status": "True",
     "reason": "Charged",
@@ -92,7 +92,7 @@ class Members:
         path = f"meteredclusters/{cluster}"
         stored = await self.request("GET", path)
         for objects in count():
-            entry = {"observedGeneration": 1, "conditions": [_READY], "sendsHeartbeats": True, "objects": objects}
+            entry = {"observedGeneration": 1, "conditions": [READY], "sendsHeartbeats": True, "objects": objects}
             status = {"clusterUID": cluster, "meters": [{"name": meter, **entry} for meter in METERS]}
             stored = await self.request("PUT", f"{path}/status", stored | {"status": status})
             await asyncio.sleep(_STATUS_SECONDS)

@@ -3,6 +3,7 @@
 import sys
 from collections import defaultdict
 from collections.abc import Sequence
+from math import inf
 from statistics import median
 
 
@@ -21,6 +22,12 @@ class Table:
 
     def add(self, row: str, server: str, value: float) -> None:
         self._rows[row][server].append(value)
+
+    def sort_largest_first(self) -> None:
+        """Orders the rows by the first server's values. Rows without one come first."""
+        first = self._servers[0]
+        for row in sorted(self._rows, key=lambda row: -median(self._rows[row][first] or [inf])):
+            self._rows[row] = self._rows.pop(row)
 
     def markdown(self, *, ratios: bool = True) -> str:
         others = self._servers[1:] if self._ratios and ratios else []

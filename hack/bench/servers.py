@@ -24,7 +24,7 @@ TOKEN = "bench-token"  # noqa: S105 -- for temporary servers on loopback
 KUBERNETES_VERSION = "1.34.3"
 _START_SECONDS = 120
 _VERIFY_SECONDS = 600
-_AS_IN_THE_IMAGE = {"MALLOC_MMAP_THRESHOLD_": "262144", "MALLOC_TRIM_THRESHOLD_": "8388608"}
+AS_IN_THE_IMAGE = {"MALLOC_MMAP_THRESHOLD_": "262144", "MALLOC_TRIM_THRESHOLD_": "8388608"}
 
 
 class BenchError(Exception):
@@ -262,7 +262,7 @@ def process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,
-            env=os.environ | _AS_IN_THE_IMAGE,
+            env=os.environ | AS_IN_THE_IMAGE,
         ) as child,
     ):
         try:

@@ -9,11 +9,12 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from hack.bench import past_days
+from hack.bench import month_end, past_days
 from hack.bench.company import FIRST_TEAM, FIRST_TEAM_PATH, Company
 from hack.bench.company_site import Site
 from hack.bench.report import Table, say
 from hack.bench.servers import BenchError
+from hack.bench.views import Views
 from hack.bench.workloads import API_VERSION
 
 _SMALLER_BY = 4
@@ -30,7 +31,10 @@ class SizeAndAge:
     checkout, the benchmark instead compares their reports and their sizes, with the same history.
     """
 
-    def __init__(self, checkout: Path, other: Path | None, company: Company, days: int, rounds: int) -> None:
+    def __init__(
+        self, checkout: Path, other: Path | None, company: Company, days: int, rounds: int, *, only_main_views: bool
+    ) -> None:
+        self._only_main_views = only_main_views
         self._checkout = checkout
         self._other = other
         self._company = company
@@ -42,8 +46,7 @@ class SizeAndAge:
     def tables(self) -> Iterator[Table]:
         """Runs all measurements. Raises BenchError if a report is incomplete or a verification fails.
 
-        The installations run concurrently to save time, which is fair because only their CPU time is
-        compared.
+        The installations run concurrently to save time, wherever only their CPU time is compared.
         """
         return self._by_size_and_age() if self._other is None else self._against(self._other)
 
@@ -51,8 +54,7 @@ class SizeAndAge:
         names = ("this checkout", "other checkout")
         with ExitStack() as ours, ExitStack() as theirs, ThreadPoolExecutor() as threads:
             sites = list(threads.map(self._aged_site, names, (self._checkout, other), (ours, theirs)))
-            yield _table("CPU time, ms", names, *threads.map(self._company_reports, sites))
-            yield _table("size", names, *map(_sizes, sites))
+            yield from self._reports(sites)
 
     def _aged_site(self, name: str, checkout: Path, running: ExitStack) -> Site:
         site = Site(name, checkout, self._company, running)
@@ -77,11 +79,11 @@ class SizeAndAge:
             old = self._background_work(site)
             ages = (f"{self._days} days of history", "no history")
             yield _table("CPU time, ms", ages, old, young)
-            yield _table("CPU time, ms", ages[:1], self._company_reports(site))
             large = self._team_reports(site)
             yield _table("size", ages, _sizes(site), young_sizes)
             sizes = [f"{size.namespaces:,} namespaces" for size in (company, smaller)]
             yield _table("CPU time, ms", sizes, large, small.result())
+            yield from self._reports([site])
 
     def _of_smaller_company(self, company: Company) -> Figures:
         with ExitStack() as running:
@@ -107,17 +109,13 @@ class SizeAndAge:
             site.measure_resync()
         return _take_figures(site)
 
-    def _company_reports(self, site: Site) -> dict[str, list[float]]:
-        """Measures the company-wide reports. The server is restarted before each one, so that its caches are empty."""
-        *_, last_workspace = site.company.team_namespaces()
-        for _ in range(self._rounds):
-            site.restart()
-            site.measure_overview()
-            site.restart()
-            report = site.measure_report(f"{self._end_of_last_month:%Y-%m}")
-            if last_workspace.namespace not in report:
-                raise BenchError(f"last month's report lacks {last_workspace.namespace}")
-        return _take_figures(site)
+    def _reports(self, sites: Sequence[Site]) -> Iterator[Table]:
+        with ThreadPoolExecutor() as threads:
+            list(threads.map(Site.join_cluster, sites))
+        month = f"{self._end_of_last_month:%Y-%m}"
+        yield from Views(sites, month, self._rounds, only_main=self._only_main_views).tables()
+        yield _table("size after all views", [site.name for site in sites], *map(_sizes, sites))
+        yield month_end.table(sites, f"from={month}-01&to={self._end_of_last_month}", self._rounds)
 
     def _team_reports(self, site: Site) -> dict[str, list[float]]:
         """Measures reading one team's bill for last month, both as the quota's owner and as the finance
