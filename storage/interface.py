@@ -216,8 +216,10 @@ class Reader(Protocol):
         """
         ...
 
-    def cached(self, prefix: str, *, not_older_than: int = 0) -> Sequence[Record] | None:
-        """Returns the cached records under `prefix`, in key order.
+    def cached(
+        self, prefix: str, *, not_older_than: int = 0, predicate: Predicate | None = None
+    ) -> Sequence[Record] | None:
+        """Returns the cached records under `prefix` that match the optional `predicate`, in key order.
 
         Returns None if the cache isn't loaded, or is older than the version `not_older_than`.
         """

@@ -62,10 +62,14 @@ class CacheReader:
     def synced(self) -> bool:
         return self._reflector.synced
 
-    def cached(self, prefix: str, *, not_older_than: int = 0) -> Sequence[Record] | None:
+    def cached(
+        self, prefix: str, *, not_older_than: int = 0, predicate: Predicate | None = None
+    ) -> Sequence[Record] | None:
         if not self._reflector.synced or (not_older_than and self._cache.version < not_older_than):
             return None
         entries = self._cache.entries(prefix)
+        if predicate is not None:
+            return [entry.record for entry in entries if predicate(entry.facts)]
         return [entry.record for entry in entries] if entries else []
 
     def uncached_version(self, folder: str) -> object:

@@ -13,7 +13,8 @@ server has never seen it. The response then shows the quotas that would apply to
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
+from dataclasses import replace
 from heapq import merge
 from itertools import count, groupby
 from typing import Final
@@ -112,6 +113,8 @@ class AppliedQuotaRest(ComputedRest):
             state = await self._read(namespace, options)
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
+        if name := query.fields.exact("spec.quotaRef.name"):
+            state = _narrowed(state, name)
         return await self._page(prefix, query, state, start_after)
 
     async def _page(self, prefix: str, query: ListQuery, state: _State, start_after: str) -> Page:
@@ -181,6 +184,23 @@ class AppliedQuotaRest(ComputedRest):
                 yield with_currency(obj, self._dependencies.currency)
                 if next(steps) % _STEP == 0:
                     await asyncio.sleep(0)
+
+
+def _narrowed(state: _State, name: str) -> _State:
+    """Leaves out the quotas with other names, and most of the namespaces to which only those apply."""
+    quotas = {key: quota for key, quota in state.quotas.items() if key.endswith(f"/{name}")}
+    records = (
+        state.records if state.expected else _in_namespaces_that_mention(name.encode(errors="replace"), state.records)
+    )
+    return replace(state, quotas=quotas, records=records)
+
+
+def _in_namespaces_that_mention(name: bytes, records: Iterable[Record]) -> Iterator[Record]:
+    # A quota only applies through a binding or a ledger that names it, and JSON doesn't escape valid names.
+    for _, grouped in groupby(records, key=_namespace_of):
+        of_namespace = list(grouped)
+        if any(name in record.body for record in of_namespace):
+            yield from of_namespace
 
 
 def _enforced(applied: Object, state: _State) -> Object:

@@ -15,9 +15,10 @@ from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.reports.queueing import ReportQueue
 from quotaapi.quotaserver.reports.remembered import Remembered
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
-from storage.interface import Backend, Reader
+from storage.interface import Backend, Predicate, Reader
 
 _CLOSED_DAYS_BYTES: Final = 48 * 1024 * 1024
+_CLUSTER_USAGE_BYTES: Final = 16 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -38,9 +39,11 @@ class ReportSources:
     small_reports: ReportQueue = field(default_factory=lambda: ReportQueue(seats=4))
     closed_days: Remembered[Any] = field(default_factory=lambda: Remembered(_CLOSED_DAYS_BYTES))
     """The sums that `bill/closed_days.py` remembers."""
+    cluster_usage: Remembered[Any] = field(default_factory=lambda: Remembered(_CLUSTER_USAGE_BYTES))
+    """The sums that `usage/object_rows.py` remembers."""
 
-    def cached(self, prefix: str) -> Sequence[Record]:
+    def cached(self, prefix: str, predicate: Predicate | None = None) -> Sequence[Record]:
         """Returns the cached records under a key prefix. Raises Unavailable until the cache has been loaded."""
-        if (records := self.reader.cached(prefix)) is None:
+        if (records := self.reader.cached(prefix, predicate=predicate)) is None:
             raise Unavailable("the watch cache has not been loaded")
         return records

@@ -8,6 +8,7 @@ The Shoot's cost is still shown. A Shoot's own row always has its whole charge.
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from functools import partial
+from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.model.usage import decode
@@ -19,6 +20,7 @@ from apis.garden.v1beta1.register import BY_PLURAL, SHOOT
 from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_OBJECT
 from apis.garden.v1beta1.reports.usagereport import OBJECT_FIELDS
 from apis.meta.storage.record import Record
+from apis.meta.types.selectors import FieldSelector
 from apis.meta.types.units import Nanos
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -31,22 +33,27 @@ from quotaapi.quotaserver.reports.usage.coverage import Coverage
 from quotaapi.quotaserver.reports.usage.inside_shoots import MACHINE_METRICS, hardware_requests
 from quotaapi.quotaserver.reports.usage.page import RowSum, UsagePage
 from quotaapi.quotaserver.reports.usage.query import UsageQuery
+from storage.interface import Predicate
+
+_ROW_BYTES: Final = 400
+_AMOUNT_BYTES: Final = 80
+"""The memory that a remembered sum takes for each metric, without the metric's name."""
 
 _Objects = AsyncIterator[tuple[Object, RowSum]]
 
 
 async def add_object_rows(page: UsagePage, sources: ReportSources, query: UsageQuery, coverage: Coverage) -> None:
     """Adds the rows and the total of a report that lists or groups objects. Raises storage errors."""
-    if query.group_by == BY_CLUSTER and not (query.object_fields.text or query.within):
-        objects = _alike_in_clusters(sources, coverage)
-    else:
-        objects = _matching(sources, query, coverage)
     if query.group_by == BY_OBJECT:
-        async for item, amounts in objects:
+        async for item, amounts in _matching(sources, query, coverage):
             page.total.add(amounts)
             await page.add(group_of(item, BY_OBJECT), amounts, partial(dict, object=item))
         return
-    for name, amounts in (await _groups(objects, query.group_by)).items():
+    if query.group_by == BY_CLUSTER and not (query.object_fields.text or query.within):
+        groups = await _clusters(sources, coverage)
+    else:
+        groups = await _groups(_matching(sources, query, coverage), query.group_by)
+    for name, amounts in groups.items():
         page.total.add(amounts)
         await page.add(name, amounts)
 
@@ -76,11 +83,12 @@ async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverag
     names = [name for name in OBJECT_FIELDS if name in selector.text]
     plurals = [plural for plural in CHARGED_KINDS if selector.exact("kind") in (None, BY_PLURAL[plural].kind)]
     expiring = _expiring_keys(sources, plurals) if selector.requires("expirationTime") else None
+    predicates = {QUOTA_CLAIM.plural: _claim_predicate(selector, names)}
     for included in coverage.accounts:
         records = [
             record
             for plural in plurals
-            for record in _charged(sources, coverage, included, plural)
+            for record in _charged(sources, coverage, included, plural, predicates.get(plural))
             if expiring is None or record.key in expiring
         ]
         async for some in in_parts(records):
@@ -94,30 +102,61 @@ async def _matching(sources: ReportSources, query: UsageQuery, coverage: Coverag
         await pause()
 
 
-async def _alike_in_clusters(sources: ReportSources, coverage: Coverage) -> _Objects:
-    """Like `_matching`, but yields one object for all of an account's claims that have the same cluster and charge.
+def _claim_predicate(selector: FieldSelector, names: Sequence[str]) -> Predicate | None:
+    """Returns a test for claims that needn't decode them, or None if the watch cache lacks a field in `names`."""
+    paths = {name: name if name == "metadata.name" else f"spec.{name}" for name in names if name != "kind"}
+    if not paths or not set(paths.values()) <= {"metadata.name", *QUOTA_CLAIM.selectable_fields}:
+        return None
+    kind = {"kind": QUOTA_CLAIM.kind}
+    return lambda facts: selector.matches(kind | {name: facts.fields[path] for name, path in paths.items()})
 
-    The web UI's overview needs the usage of whole clusters. Most pods are replicas, which needn't be decoded.
-    """
+
+async def _clusters(sources: ReportSources, coverage: Coverage) -> Mapping[str, RowSum]:
+    """Adds up all objects by cluster, as the web UI's overview needs. It only recounts the accounts that changed."""
     index_values = defaultdict[str, list[str]](list)
     for value in sources.reader.index_values(QUOTA_CLAIM.plural, CLUSTER_INDEX):
         index_values[value.partition("/")[0]].append(value)
+    sums = defaultdict[str, RowSum](RowSum)
     for included in coverage.accounts:
-        clusters = {
-            claim.key: value
-            for value in index_values[included.namespace]
-            for claim in sources.reader.by_index(QUOTA_CLAIM.plural, CLUSTER_INDEX, value)
-        }
-        alike = defaultdict[object, list[Record]](list)
-        for plural in CHARGED_KINDS:
-            async for some in in_parts(_charged(sources, coverage, included, plural)):
-                for record in some:
-                    charge = tuple((record.header.charge or {}).items())
-                    alike[clusters.get(record.key, record.key), charge].append(record)
-        for records in alike.values():
-            item = charged_item(sources, records[0].object())
-            yield item, _amounts(item, records[0], len(records))
-            await pause()
+        records = [record for plural in CHARGED_KINDS for record in _charged(sources, coverage, included, plural)]
+        # Revisions recur after a restore, so the bodies count too. Python computes the hash of each only once.
+        fingerprint = hash(tuple((record.mod_revision, record.body) for record in records))
+        counted, groups = sources.cluster_usage.get(None, included.account) or (None, {})
+        if counted != fingerprint:
+            groups = await _groups(_alike(sources, records, index_values[included.namespace]), BY_CLUSTER)
+            # Whether a claim that isn't running counts as pending also depends on its cluster's heartbeats.
+            if all(amounts.running_count == amounts.count for name, amounts in groups.items() if name):
+                size = _ROW_BYTES + sum(map(_footprint, groups.values()))
+                sources.cluster_usage.put(None, included.account, (fingerprint, groups), size)
+        for name, amounts in groups.items():
+            sums[name].add(amounts)
+        await pause()
+    return sums
+
+
+def _footprint(amounts: RowSum) -> int:
+    return _ROW_BYTES + sum(_AMOUNT_BYTES + len(metric) for metric in amounts.charge)
+
+
+async def _alike(sources: ReportSources, records: Sequence[Record], index_values: Sequence[str]) -> _Objects:
+    """Yields one object for all claims with the same cluster and charge, so that replicas needn't be decoded.
+
+    `index_values` are the values in `CLUSTER_INDEX` for the records' namespace.
+    """
+    clusters = {
+        claim.key: value
+        for value in index_values
+        for claim in sources.reader.by_index(QUOTA_CLAIM.plural, CLUSTER_INDEX, value)
+    }
+    alike = defaultdict[object, list[Record]](list)
+    async for some in in_parts(records):
+        for record in some:
+            charge = tuple((record.header.charge or {}).items())
+            alike[clusters.get(record.key, record.key), charge].append(record)
+    for replicas in alike.values():
+        item = charged_item(sources, replicas[0].object())
+        yield item, _amounts(item, replicas[0], len(replicas))
+        await pause()
 
 
 def _amounts(item: Object, record: Record, count: int = 1) -> RowSum:
@@ -148,9 +187,11 @@ def _field(sources: ReportSources, obj: Object, name: str) -> str:
     return text_at(obj["spec"] if "Ref." in name else obj, *name.split("."))
 
 
-def _charged(sources: ReportSources, coverage: Coverage, included: IncludedAccount, plural: str) -> Sequence[Record]:
-    """Returns the objects of one kind that are charged to an account."""
+def _charged(
+    sources: ReportSources, coverage: Coverage, included: IncludedAccount, plural: str, wanted: Predicate | None = None
+) -> Sequence[Record]:
+    """Returns the objects of one kind that are charged to an account. It may skip those that aren't `wanted`."""
     if included.account == included.namespace:
-        return sources.cached(resource_prefix(plural, included.namespace))
+        return sources.cached(resource_prefix(plural, included.namespace), wanted)
     bindings = ("/".join(split_object_key(binding.key)) for binding in coverage.links[included.account])
     return [record for binding in bindings for record in sources.reader.by_index(plural, "binding", binding)]

@@ -8,14 +8,19 @@ from unittest.mock import patch
 
 import pytest
 
+from admission.quota.applied_quotas import AppliedQuotas
 from admission.quota.history.spending_history import books_of
 from admission.quota.model.books import Books
 from apis.garden.storage_keys import DAYS
+from apis.garden.v1beta1.register import APPLIED_QUOTA
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
+from quotaapi.apiserver.endpoints.request.list_options import list_query
+from quotaapi.quotaserver.computed import applied_quota_rest
 from quotaapi.quotaserver.reports.bill import days_reader
 from storage.interface import RawPage
 from tests.helpers.in_process.world import World
+from tests.helpers.objects.builders import a_claim
 from tests.helpers.objects.departments import RESEARCH, a_team
 
 
@@ -105,3 +110,59 @@ async def test_the_work_for_a_usage_report_grows_linearly(world: World) -> None:
     few = await lookups_after_adding(range(10))
 
     assert few < await lookups_after_adding(range(10, 40)) <= 4 * few
+
+
+@contextmanager
+def objects_decoded(part_of_key: str) -> Iterator[set[str]]:
+    """Collects the namespaces of the decoded records whose keys contain a text."""
+    namespaces = set()
+    decode = Record.object
+
+    def spy(record: Record) -> Any:
+        if part_of_key in record.key:
+            namespaces.add(record.key.split("/")[-2])
+        return decode(record)
+
+    with patch.object(Record, "object", spy):
+        yield namespaces
+
+
+async def start_pod(world: World, namespace: str, cluster: str) -> None:
+    pod = {"cluster": cluster, "resource": "pods", "namespace": namespace, "name": "web"}
+    await world.have(a_claim("web", {"pods": "1"}, namespace=namespace, binding=None, objectRef=pod))
+    await world.registry.sources.workloads.catch_up()
+
+
+@pytest.mark.parametrize("selector", ["objectRef.resource=pods", "kind=QuotaClaim,metadata.name!=claim"])
+async def test_claims_that_do_not_match_a_selector_are_not_decoded(world: World, selector: str) -> None:
+    await start_pod(world, "shop", "east")
+
+    with objects_decoded("/quotaclaims/") as namespaces:
+        usage = await world.usage(f"groupBy=object&objectFieldSelector={selector}")
+
+    assert [row["name"] for row in usage["rows"]] == ["shop/QuotaClaim/web"]
+    assert namespaces == {"shop"}
+
+
+async def test_the_usage_by_cluster_recounts_only_the_namespaces_that_changed(world: World) -> None:
+    await start_pod(world, "shop", "east")
+    await world.usage("groupBy=cluster")
+    await world.delete("quotaclaims", "loose", "claim")
+    await start_pod(world, "vision", "west")
+
+    with objects_decoded("/quotaclaims/") as namespaces:
+        usage = await world.usage("groupBy=cluster")
+
+    assert {row["name"]: row["count"] for row in usage["rows"]} == {"": 3, "east": 1, "west": 1}
+    assert namespaces == {"vision", "shop"}  # A pending pod's state can change without a write.
+    assert await world.usage("groupBy=cluster") == usage
+
+
+async def test_the_applied_quotas_of_one_quota_need_only_its_namespaces(world: World) -> None:
+    query = list_query(APPLIED_QUOTA, "fieldSelector=spec.quotaRef.name=sales")
+
+    with patch.object(applied_quota_rest, "AppliedQuotas", wraps=AppliedQuotas) as built:
+        page = await world.registry.served[APPLIED_QUOTA.plural].list("", query)
+
+    assert [record.object()["metadata"]["namespace"] for record in page.records] == ["shop"]
+    assert built.call_count == 1

@@ -130,8 +130,8 @@ async def test_a_report_does_not_scan_the_bindings_for_each_shoot(
     cached = reader.cached
     scanned: list[Record] = []
 
-    def counting(self: Reader, prefix: str) -> Sequence[Record]:
-        records = cached(self, prefix) or ()
+    def counting(self: Reader, prefix: str, **options) -> Sequence[Record]:
+        records = cached(self, prefix, **options) or ()
         scanned.extend(records)
         return records
 
