@@ -52,6 +52,9 @@ class ListRead:
     * If `watched` is false, the list is refreshed periodically instead.
     * If `follows` names another resource, that resource is watched instead. It must change whenever this list
       does. Use this for resources that the server computes on demand, because they can't be watched.
+
+    Set `only_version` if the items don't matter. The selector then applies only to the watch, which spares the
+    server a search for the first match.
     """
 
     visitor: Caller
@@ -61,6 +64,7 @@ class ListRead:
     limit: int = 0
     watched: bool = True
     follows: str = ""
+    only_version: bool = False
 
     @property
     def path(self) -> str:
@@ -69,7 +73,7 @@ class ListRead:
 
     async def send(self) -> Listing:
         """Lists the objects. Raises KubeError."""
-        query = {"fieldSelector": self.field_selector}
+        query = {"fieldSelector": "" if self.only_version else self.field_selector}
         query |= {"limit": str(self.limit)} if self.limit else {}
         accept = _METADATA_LIST if self.plural in CORE else "application/json"
         found = (await call(self.visitor.client, "GET", self.path, query=query, accept=accept)).body

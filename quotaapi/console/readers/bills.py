@@ -25,6 +25,7 @@ class BillQuery:
 
     `quota`, `namespace`, `label` and `metrics` are optional filters. `label` has the form `KEY=VALUE`.
     With `page_by_page`, only the first page is read, and `later_pages` reads the rest.
+    With `only_totals`, the rows are incomplete, and must not be used.
     """
 
     period: DayRange | None = None
@@ -35,6 +36,7 @@ class BillQuery:
     by_day: bool = False
     metrics: tuple[str, ...] = ()
     page_by_page: bool = False
+    only_totals: bool = False
 
 
 def scope_of(report: Report) -> BillQuery:
@@ -84,11 +86,12 @@ def _request(query: BillQuery, past: bool, token: str = "") -> ReportRequest:
         "groupBy": query.group_by,
         "interval": DAY if query.by_day else "",
         "metrics": ",".join(query.metrics),
-        "limit": str(MAX_PAGE_ROWS),
+        "limit": str(1 if query.only_totals else MAX_PAGE_ROWS),
         "continue": token,
     }
+    all_pages = not (query.page_by_page or query.only_totals)
     return ReportRequest(
-        BILL.plural, SUBRESOURCE, parameters, query.quota, query.namespace, all_pages=not query.page_by_page, past=past
+        BILL.plural, SUBRESOURCE, parameters, query.quota, query.namespace, all_pages=all_pages, past=past
     )
 
 

@@ -129,6 +129,6 @@ async def _version(asker: Asker, query: ObjectQuery, namespace: str) -> str:
     Reports can't be watched, but the web UI watches this list, and so reads the report again after a change.
     """
     fields = ",".join(term if term.startswith("metadata.") else f"spec.{term}" for term in query.terms)
-    read = ListRead(asker.visitor, query.plural, namespace, fields, limit=1)
+    read = ListRead(asker.visitor, query.plural, namespace, fields, limit=1, only_version=not namespace)
     found = await if_allowed(asker.fetch(read))
     return found.version if found else ""

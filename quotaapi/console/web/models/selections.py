@@ -69,6 +69,14 @@ def unknown_labels(selector: Object, namespaces: Namespaces) -> Iterator[str]:
         yield f"No namespace has the label {prefix}{word}.{advice}"
 
 
+def needs_all_its_labels(selector: Object) -> bool:
+    """Reports whether a namespace only matches a selector if it has every key and value that the selector names."""
+    return all(
+        expression["operator"] in ("In", "Exists") and len(expression.get("values", ())) <= 1
+        for expression in selector.get("matchExpressions", ())
+    )
+
+
 def common_labels(namespaces: Namespaces) -> dict[str, str]:
     """Returns the labels that the namespaces have. Each `key=value` maps to a count, such as "3 namespaces".
 

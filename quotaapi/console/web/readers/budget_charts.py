@@ -33,6 +33,7 @@ async def _chart(visit: Visit, budget: AppliedBudget, namespace: str) -> BudgetC
         quota=quota_of(budget.quota) if is_applied else namespace_and_name(budget.quota),
         namespace=budget.namespace,
         metrics=(budget.metric,),
+        only_totals=True,
     )
     bill = await if_readable(read_bill(visit, query, past=True))
     if namespace and (bill is None or bill.namespace not in ("", namespace)):

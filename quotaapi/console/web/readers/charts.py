@@ -56,20 +56,28 @@ class HistoryPanel:
     costs: Mapping[date, int] = field(default_factory=dict)
 
 
-async def of_quota(visit: Visit, quota: RawQuota) -> HistoryPanel | None:
-    """Returns the usage history of all of a quota's namespaces, or None if the user may not read it."""
+async def of_quota(visit: Visit, quota: RawQuota, *, only_total: bool) -> HistoryPanel | None:
+    """Returns the usage history of all of a quota's namespaces, or None if the user may not read it.
+
+    Set `only_total` for a large quota, because a chart by namespace reads a row for each namespace and day.
+    """
     spec = quota["spec"]
-    query = BillQuery(quota=namespace_and_name(quota), metrics=(COST,))
+    days = _recent_days(visit.clock().date())
+    query = BillQuery(days, quota=namespace_and_name(quota), by_day=not only_total, only_totals=only_total)
     bill = await if_readable(read_bill(visit, query, past=True))
     if bill is None:
         return None
-    recent = await _recent_history(visit, bill)
+    if bill.today != days.last:  # The API server's clock determines the current day.
+        days = _recent_days(bill.today)
+        bill = await read_bill(visit, replace(query, period=days), past=True)
+    recent = History(days, [daily_totals(bill) if only_total else bill])
     shared = spec["scope"] != Scope.PROJECT
     metrics, metric = _metrics(visit, [spec], recent)
     whose = "" if shared else " per namespace, without grants"
     budgets = {name: budget["hard"] for name, budget in budget_metrics(quota, "status").items()}
     levels = _levels(metric, spec, hard_limits(quota), budgets or budget_metrics(spec), whose)
-    shown = chart(recent, metric, levels, shared=shared)
+    # A total can't be compared with the limits of each namespace.
+    shown = chart(recent, metric, () if only_total and not shared else levels, shared=shared)
     return HistoryPanel(shown, metrics, bill, [bill])
 
 
@@ -97,15 +105,20 @@ async def of_namespace(visit: Visit, namespace: str, applied: Sequence[RawApplie
 async def of_total(visit: Visit, bill: Bill, metric: str) -> Chart:
     """Returns the daily total of a metric, for the quota or namespace and the period of a bill that may lack it."""
     days = DayRange(bill.period.first, min(bill.period.last, bill.today))
-    found = await read_bill(visit, replace(scope_of(bill), period=days, metrics=(metric,)), past=True)
+    query = replace(scope_of(bill), period=days, metrics=(metric,), only_totals=True)
+    found = await read_bill(visit, query, past=True)
     return chart(History(days, [daily_totals(found)]), metric, (), shared=True)
 
 
 async def _recent_history(visit: Visit, bill: Bill) -> History:
     """Reads the last 30 days of the quota or namespace that a bill covers."""
-    days = DayRange(bill.today - timedelta(_DAYS - 1), bill.today)
+    days = _recent_days(bill.today)
     query = replace(scope_of(bill), period=days, by_day=True)
     return History(days, [await read_bill(visit, query, past=True)])
+
+
+def _recent_days(today: date) -> DayRange:
+    return DayRange(today - timedelta(_DAYS - 1), today)
 
 
 def _restricted(specs: Sequence[RawAnyQuotaSpec]) -> list[str]:

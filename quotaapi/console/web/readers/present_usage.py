@@ -16,9 +16,9 @@ from quotaapi.console.web.models.form_fields import parent_in
 from quotaapi.console.web.visit import Visit
 
 
-async def of_quota(visit: Visit, quota: QuotaKey) -> UsageReport | None:
+async def of_quota(visit: Visit, quota: QuotaKey, *, only_total: bool = False) -> UsageReport | None:
     """Returns the current usage of all of a quota's namespaces, or None if the user may not read it."""
-    usage = await if_readable(read_usage(visit, UsageQuery(quota=quota)))
+    usage = await if_readable(read_usage(visit, UsageQuery(quota=quota, limit=1 if only_total else 0)))
     return None if usage is None or usage.namespace else usage
 
 
@@ -37,7 +37,7 @@ async def for_form(visit: Visit) -> Sequence[UsageRow] | None:
     """
     is_shared = visit.form.get("spec.scope") != Scope.PROJECT
     if visit.name:
-        usage = await of_quota(visit, (visit.namespace, visit.name))
+        usage = await of_quota(visit, (visit.namespace, visit.name), only_total=is_shared)
         if usage is None:
             return None
         return [usage.total] if is_shared else usage.rows

@@ -8,10 +8,9 @@ from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_of
 from apis.garden.v1beta1.metering.meter import PODS
-from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.quotas.enforcement import enforcement_of
-from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
+from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
@@ -27,7 +26,6 @@ from quotaapi.console.model.headroom import (
     quota_to_request,
 )
 from quotaapi.console.model.limits import applied_budgets, is_shared, tightest_budgets
-from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.division import read_trees
 from quotaapi.console.readers.object_reader import ChargedObjects
@@ -39,7 +37,6 @@ from quotaapi.console.web.models.columns import charged_columns, first_order, la
 from quotaapi.console.web.models.detail_columns import namespace_columns
 from quotaapi.console.web.models.object_columns import BINDING_COLUMNS
 from quotaapi.console.web.models.paging import LONG_PAGE
-from quotaapi.console.web.models.selections import Namespaces, selected, unknown_labels
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.readers import (
     breakdowns,
@@ -48,9 +45,9 @@ from quotaapi.console.web.readers import (
     consumers,
     enforcement,
     listings,
-    pickers,
     present_usage,
 )
+from quotaapi.console.web.readers.quota_namespaces import QuotaNamespaces, read_namespaces, read_selection
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.kube.errors import Forbidden
 
@@ -59,33 +56,33 @@ async def quota_detail(visit: Visit) -> Screen:
     """Shows one quota, with its usage, its namespaces, its child quotas and its quota requests."""
     quota = await _readable_quota(visit)
     now = visit.clock()
-    usages = (await quota_reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    found = await read_namespaces(visit, quota)
     selects = selector_of(quota) is not None
     bindings = None if selects else await quota_reader.bindings_for(visit, quota)
     enforced = enforcement_of(quota, is_bound=None if bindings is None else bool(bindings))
     requests = await quota_reader.requests_for(visit, [quota])
-    fullness = of_quota(quota, usages, now, visit.currency)
-    present = await present_usage.of_quota(visit, namespace_and_name(quota))
+    fullness = of_quota(quota, found.applied, now, visit.currency)
     scope = UsageQuery(quota=namespace_and_name(quota), sort_by=largest_by(visit.query, "objects"))
-    charged = await object_reader.charged(visit, scope) if present else None
-    namespaces = await pickers.namespaces(visit) if selects else None
+    charged = await object_reader.charged(visit, scope) if found.usage and not found.is_large else None
+    selected, unknown_labels = await read_selection(visit, quota, found)
     trees = await read_trees(visit, [quota])
     return Screen(
         "quota",
-        selected=_selected(quota, namespaces, usages),
-        unknown_labels=list(unknown_labels(selector_of(quota) or {}, namespaces)) if namespaces else [],
+        found=found,
+        selected=selected,
+        unknown_labels=unknown_labels,
         metered_clusters=await enforcement.metered_clusters(visit) if selects else (),
         meters=await _meters_of(visit, quota) if selects else None,
         trees=[(tree, await visit.may("divide", "quotas", *tree.root.key)) for tree in trees],
         may_divide=await _may_divide(visit, quota),
         quota=fullness,
         enforced=enforced or {"status": "Unknown", "message": ""},
-        in_use=present.total if present and is_shared(quota) else None,
+        in_use=found.usage.total if found.usage and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
         refusals=await enforcement.refusals(visit, RefusalQuery(quota=namespace_and_name(quota))),
         evictions=await enforcement.evictions(visit, [quota], namespace=True),
-        history=await charts.of_quota(visit, quota),
-        namespaces=None if usages is None else _namespaces(visit, fullness, usages, present),
+        history=await charts.of_quota(visit, quota, only_total=found.is_large),
+        namespaces=None if found.applied is None else _namespaces(visit, fullness, found),
         objects=_table(visit, "objects", charged, show_namespace=True) if charged else None,
         bindings=None
         if bindings is None
@@ -125,18 +122,18 @@ async def _meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
     return meters and [meter for meter in meters if meter["metadata"]["name"] in needed]
 
 
-def _namespaces(
-    visit: Visit, quota: Fullness, applied: Sequence[RawAppliedQuota], present: UsageReport | None
-) -> Table[Fullness]:
+def _namespaces(visit: Visit, quota: Fullness, found: QuotaNamespaces) -> Table[Fullness]:
     """Returns the table of the namespaces under a quota, with the highest usage first.
 
     If each has its own limits, the idle ones are listed too. They may be idle because their budget is spent.
     """
     shared = is_shared(quota.source)
+    applied = found.applied or ()
     rows = [of_namespace(usage, visit.clock()) for usage in (in_use(applied) if shared else applied)]
-    by_name = {row.name: row for row in present.rows} if present else {}
+    by_name = {row.name: row for row in found.usage.rows} if found.usage else {}
     columns = namespace_columns(quota, by_name, shared=shared)
-    return table("namespaces", columns, sorted(rows, key=Fullness.urgency), visit.query, page_size=LONG_PAGE)
+    rows.sort(key=Fullness.urgency)
+    return table("namespaces", columns, rows, visit.query, cut_off=found.cut_off, page_size=LONG_PAGE)
 
 
 async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
@@ -197,18 +194,6 @@ async def _observed(visit: Visit, namespace: str, applied: Sequence[RawAppliedQu
         return None
     summary = await consumers.summary(visit, namespace)
     return summary if summary and (applied or summary.bill.rows or summary.has_usage) else None
-
-
-def _selected(
-    quota: RawQuota, namespaces: Namespaces | None, usages: Sequence[RawAppliedQuota] | None
-) -> list[str] | None:
-    """Returns the namespaces that a quota selects, or None if they are not known."""
-    # A child's own selector may match namespaces that its ancestors leave out.
-    if namespaces is not None and not parent_of(quota):
-        return selected(selector_of(quota) or {}, namespaces)
-    # Until the quota is Ready, its AppliedQuotas may still reflect an earlier selector.
-    is_ready = ready_condition(quota.get("status")).get("status") == "True"
-    return sorted(map(own_namespace, usages)) if is_ready and usages is not None else None
 
 
 def _table(visit: Visit, key: str, found: ChargedObjects, *, show_namespace: bool = False) -> Table[ChargedObject]:
