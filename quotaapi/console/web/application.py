@@ -31,7 +31,7 @@ from quotaapi.console.web.views import (
 )
 from quotaapi.console.web.visit import Screen, ViewFunction, Visit, download
 from quotaapi.console.web.visitors import Login
-from quotaapi.console.web.watched_reads import WatchedReads
+from quotaapi.console.web.watched_reads import OpenedPage, WatchedReads
 
 _NAMESPACE: Final = "{namespace:[a-z0-9-]+}"
 _NAME: Final = "{name:[a-z0-9.-]+}"
@@ -92,7 +92,7 @@ def application(login: Login, reads: WatchedReads, notice: str = "", clock: Cloc
         if live and request.headers.get("Accept") == EVENT_STREAM:
             with streams.slot(visitor):
                 return await stream(view, Visit(request, visitor, clock=clock, reads=reads))
-        visit = Visit(request, visitor, clock=clock)
+        visit = Visit(request, visitor, clock=clock, fetched={} if live else None)
         if visit.posted:
             view = partial(_with_form, view)
         elif "export" in request.query:
@@ -104,6 +104,7 @@ def application(login: Login, reads: WatchedReads, notice: str = "", clock: Cloc
                 reads.forget(visitor)
         if visit.status == 401:
             login.on_unauthorized(request)
+        _hand_over(reads, visit, page)
         response = web.Response(text=page, status=visit.status, content_type="text/html")
         remember_home(visit, response)
         return response
@@ -121,6 +122,13 @@ def application(login: Login, reads: WatchedReads, notice: str = "", clock: Cloc
     app.router.add_route("*", "/{path:.*}", partial(handle, _not_found, live=False))
     app.on_response_prepare.append(_add_headers)
     return app
+
+
+def _hand_over(reads: WatchedReads, visit: Visit, page: str) -> None:
+    """Keeps a live page for its event stream, unless it shows an error."""
+    if visit.fetched and not visit.error:
+        reads.hand_over(visit.visitor, visit.request.path_qs, OpenedPage(page, visit.fetched))
+    visit.fetched = None  # The template's context refers to the visit until the next garbage collection.
 
 
 async def _export(view: ViewFunction, visit: Visit) -> Screen:

@@ -13,13 +13,14 @@ API server.
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator, Iterator
+from collections.abc import AsyncGenerator, Collection, Iterator
 from contextlib import aclosing, contextmanager, suppress
 from typing import Final
 
 from aiohttp import web
 
 from apis.meta.encoding import codec
+from apis.meta.token_bucket import TokenBucket
 from quotaapi.console.client.calls import GROUP_PATH
 from quotaapi.console.web.rendering import render
 from quotaapi.console.web.visit import ViewFunction, Visit
@@ -33,6 +34,28 @@ PAUSE_SECONDS: Final = 0.25
 WRITE_SECONDS: Final = 30.0
 MAX_STREAMS: Final = 500
 MAX_STREAMS_PER_VISITOR: Final = 12
+
+_UPDATE_MILLIS_PER_SECOND: Final = 100
+_BURST_MILLIS: Final = 10_000
+_MAX_CHARGED_MILLIS: Final = 1500
+"""This keeps even the slowest page from resting for more than 15 seconds."""
+
+
+class UpdateBudget:
+    """Lets a tab spend about a tenth of its time on updates. In a large company, something changes all the time."""
+
+    def __init__(self) -> None:
+        self._bucket = TokenBucket(_UPDATE_MILLIS_PER_SECOND, _BURST_MILLIS)
+
+    def is_due(self, outdated: Collection[asyncio.Future[None]], instant: float) -> bool:
+        """Reports whether to update a page. Its user's own change cancels the `outdated` tasks, and never waits."""
+        if not outdated or any(task.cancelled() for task in outdated):
+            return True
+        return any(task.done() for task in outdated) and not self._bucket.delay(instant)
+
+    def charge(self, started: float, ended: float) -> None:
+        if not self._bucket.delay(started):
+            self._bucket.charge(min(round((ended - started) * 1000), _MAX_CHARGED_MILLIS), ended)
 
 
 class StreamLimit:
@@ -71,13 +94,17 @@ async def stream(view: ViewFunction, visit: Visit) -> web.StreamResponse:
 async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[bytes, str], None]:
     shown = ""
     page = ""
+    if visit.reads:
+        page, visit.outdated = visit.reads.take_over(visit.visitor, visit.request.path_qs)
+    budget = UpdateBudget()
     while True:
         started = time.monotonic()
         try:
             # A silent watch does not prove that the server is there.
             await visit.call("GET", GROUP_PATH)
-            if not visit.outdated or any(task.done() for task in visit.outdated):
+            if budget.is_due(visit.outdated, started):
                 page = await _render_again(view, visit)
+                budget.charge(started, time.monotonic())
         except KubeError as error:
             if error.status == 401 and visit.visitor.has_signed_in:
                 yield b"expired", ""

@@ -50,6 +50,7 @@ class Visit:
     * `error` says why the view or its form failed.
     * `reads` is a cache of lists. It is only set during live updates, which rerun the view to refresh
       an open page.
+    * `fetched` collects the results of a live page's reads while it is being opened, for its event stream.
     * `outdated` gets a task for each list that is read from that cache. The task finishes when the list is
       out of date.
     * `everywhere` is true if the user may list quotas in all namespaces. Otherwise, `home` is the namespace
@@ -66,6 +67,7 @@ class Visit:
     form: dict[str, str] = field(default_factory=dict)
     clock: Clock = utc_now
     reads: WatchedReads | None = None
+    fetched: dict[Read, Listing] | None = None
     outdated: set[asyncio.Task[None]] = field(default_factory=set)
     error: KubeError | None = None
     everywhere: bool = False
@@ -129,6 +131,10 @@ class Visit:
 
     async def fetch(self, read: Read) -> Listing:
         """Performs a read, using the cache during live updates. The caller must not modify the result."""
+        if self.fetched is not None:
+            if read not in self.fetched:
+                self.fetched[read] = await read.send()
+            return self.fetched[read]
         if self.reads is None:
             return await read.send()
         kept = await self.reads.get(read)
