@@ -10,7 +10,6 @@ The exit codes are:
     130  interrupted
 """
 
-import gc
 import signal
 import sys
 from collections.abc import Sequence
@@ -18,12 +17,12 @@ from io import TextIOWrapper
 
 from apis.meta.clock import Clock, utc_now
 from quotaapi.cli.kubectl_quota_flags import parse
-from quotaapi.cli.parser import GC_THRESHOLDS
+from quotaapi.cli.parser import collect_garbage_rarely
 
 
 def main(argv: Sequence[str] | None = None, clock: Clock = utc_now) -> int:
     try:
-        gc.set_threshold(*GC_THRESHOLDS)
+        collect_garbage_rarely()
         if isinstance(sys.stdout, TextIOWrapper):
             # On Windows, a pipe has a legacy encoding, which lacks most characters.
             sys.stdout.reconfigure(errors="backslashreplace")

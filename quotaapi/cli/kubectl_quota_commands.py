@@ -1,4 +1,7 @@
-"""Implements the subcommands of `kubectl quota`. Each of them returns its exit code."""
+"""Implements the subcommands of `kubectl quota`. Each of them returns its exit code.
+
+Imports take most of a command's time, so each subcommand imports the modules that only it needs.
+"""
 
 import argparse
 import asyncio
@@ -7,7 +10,6 @@ import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Final
 
-from admission.shoots.lifetimes import end_of_life
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.clock import Clock
@@ -17,37 +19,17 @@ from apis.meta.values import Object, ReadOnlyObject
 from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
 from quotaapi.console.client.calls import GROUP_PATH, ConsoleError
-from quotaapi.console.client.corrections import new_correction, quota_references
 from quotaapi.console.client.error_messages import faults
 from quotaapi.console.client.hub import refuse_member
-from quotaapi.console.exports.bill_export import exported
 from quotaapi.console.model.limits import applied_limits
 from quotaapi.console.model.periods import DayRange, period_of
-from quotaapi.console.model.suggestions import SuggestionQuery
-from quotaapi.console.plugin import (
-    correction,
-    expiry,
-    overview,
-    quota_details,
-    ranking,
-    refusals,
-    report,
-    requests,
-    top,
-)
+from quotaapi.console.plugin import overview, refusals, requests
 from quotaapi.console.plugin.overview import elsewhere, no_access, place
 from quotaapi.console.plugin.remaining import binding_warnings, print_each_limit
 from quotaapi.console.plugin.request_view import currency_for, outcome, print_requests
 from quotaapi.console.plugin.scope import choice_words, chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
-from quotaapi.console.plugin.suggest import read_suggestions
-from quotaapi.console.plugin.unused import unused_rows
 from quotaapi.console.plugin.view import View, note
-from quotaapi.console.plugin.why.claim_review import is_charged_directly, quotas_of_claim, review_charged
-from quotaapi.console.plugin.why.explanation import print_review
-from quotaapi.console.plugin.why.file_review import review_file
-from quotaapi.console.plugin.why.lookup import read_named
-from quotaapi.console.plugin.why.manifest import read_objects
 from quotaapi.console.plugin.words import counted, time_left
 from quotaapi.console.readers.bills import BillQuery
 from quotaapi.console.text.display import time_words
@@ -87,6 +69,8 @@ async def _run(options: Options, clock: Clock) -> int:
 
 
 async def _show(session: Session, options: Options) -> int:
+    from quotaapi.console.plugin import quota_details
+
     if options.which:
         quota = await quota_details.find(session, *options.which)
         if not _printed(options, [quota], single=True):
@@ -101,6 +85,8 @@ async def _show(session: Session, options: Options) -> int:
 
 
 async def _top(session: Session, options: Options) -> int:
+    from quotaapi.console.plugin import ranking, top
+
     query = top.TopQuery(options.by or "", options.sort_by, options.limit)
     rankings, metric = await top.read_rankings(session, options.quota, query)
     if options.output:
@@ -116,6 +102,9 @@ async def _top(session: Session, options: Options) -> int:
 
 
 async def _expiring(session: Session, options: Options) -> int:
+    from admission.shoots.lifetimes import end_of_life
+    from quotaapi.console.plugin import expiry
+
     now = session.clock()
     before = end_of_life(now, options.days)
     found = await expiry.read_endings(session, options.quota, before)
@@ -129,6 +118,8 @@ async def _expiring(session: Session, options: Options) -> int:
 
 
 async def _extend(session: Session, options: Options) -> int:
+    from quotaapi.console.plugin import expiry
+
     wish = options.days or options.until
     stored, until = await expiry.extend(session, options.name, wish, claim=options.claim)
     if not _printed(options, [stored], single=True):
@@ -153,6 +144,9 @@ async def _refusals(session: Session, options: Options) -> int:
 
 
 async def _report(session: Session, options: Options) -> int:
+    from quotaapi.console.exports.bill_export import exported
+    from quotaapi.console.plugin import report
+
     period = period_of(vars(options), session.clock().date())
     if options.unused:
         return await _unused(session, options, period)
@@ -171,6 +165,9 @@ async def _report(session: Session, options: Options) -> int:
 
 
 async def _unused(session: Session, options: Options, period: DayRange) -> int:
+    from quotaapi.console.plugin import report
+    from quotaapi.console.plugin.unused import unused_rows
+
     if options.by not in (BY_NAMESPACE, BY_QUOTA) or options.output not in (None, "", "csv"):
         raise ConsoleError("--unused lists quotas as a table, or with -o csv. Leave out --by and other formats.")
     bills = await report.read_report(session, BillQuery(group_by=BY_QUOTA), period, options.quota)
@@ -183,6 +180,9 @@ async def _unused(session: Session, options: Options, period: DayRange) -> int:
 
 
 async def _correct(session: Session, options: Options) -> int:
+    from quotaapi.console.client.corrections import new_correction, quota_references
+    from quotaapi.console.plugin import correction
+
     given = {
         "namespace": options.namespace,
         "date": options.date,
@@ -203,6 +203,12 @@ async def _correct(session: Session, options: Options) -> int:
 
 async def _why(session: Session, options: Options) -> int:
     """Checks whether a stored object, or all the objects in some files together, fit the quotas."""
+    from quotaapi.console.plugin.why.claim_review import is_charged_directly, review_charged
+    from quotaapi.console.plugin.why.explanation import print_review
+    from quotaapi.console.plugin.why.file_review import review_file
+    from quotaapi.console.plugin.why.lookup import read_named
+    from quotaapi.console.plugin.why.manifest import read_objects
+
     if options.stored:
         objects = [await read_named(session, *options.stored)]
     else:
@@ -225,6 +231,8 @@ async def _why(session: Session, options: Options) -> int:
 
 
 async def _print_quotas_of_claim(session: Session, claim: Object) -> None:
+    from quotaapi.console.plugin.why.claim_review import quotas_of_claim
+
     view = View()
     quotas = await quotas_of_claim(session, claim)
     view.line("" if quotas else "No quota applies to it.")
@@ -234,6 +242,9 @@ async def _print_quotas_of_claim(session: Session, claim: Object) -> None:
 
 
 async def _suggest(session: Session, options: Options) -> int:
+    from quotaapi.console.model.suggestions import SuggestionQuery
+    from quotaapi.console.plugin.suggest import read_suggestions
+
     query = SuggestionQuery(options.by, session.namespace, options.headroom, options.metric)
     suggestions = await read_suggestions(session, session, query)
     if options.output == "json":

@@ -25,7 +25,7 @@ from quotaapi.cli.kubectl_quota_flags import (
     parsers,
 )
 from quotaapi.cli.kubectl_quota_help import COMMANDS
-from quotaapi.cli.parser import CommandParser
+from quotaapi.cli.parser import CommandParser, collect_garbage_rarely
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 
@@ -61,6 +61,7 @@ class Slot:
 
 
 def main(argv: Sequence[str] | None = None) -> int:
+    collect_garbage_rarely()
     *before, typed = (sys.argv[1:] if argv is None else argv) or [""]
     if typed.startswith("--") and "=" in typed:
         flag, _, typed = typed.partition("=")

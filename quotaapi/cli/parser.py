@@ -1,6 +1,8 @@
 """The argument parser, argument types and checks that all commands share."""
 
 import argparse
+import atexit
+import gc
 import re
 from collections.abc import Iterable, Mapping
 from errno import EACCES, EISDIR
@@ -115,3 +117,9 @@ def unreadable_files(files: Iterable[tuple[str, Path]]) -> list[str]:
 def has_service_account(environ: Mapping[str, str]) -> bool:
     """Returns whether this process runs in a pod that has a service account's token."""
     return bool(environ.get("KUBERNETES_SERVICE_HOST")) and _SERVICE_ACCOUNT.is_file()
+
+
+def collect_garbage_rarely() -> None:
+    """Tunes the garbage collector for a short command, most of whose objects come from imports and never die."""
+    gc.set_threshold(200_000, *GC_THRESHOLDS[1:])
+    atexit.register(gc.freeze)  # Python would otherwise visit all of them again as it exits.

@@ -5,7 +5,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, cast
 
-from admission.charged_kinds import CHARGED_KINDS
 from apis.garden.v1beta1.quotas.appliedquota import currency_of, with_currency
 from apis.garden.v1beta1.wire.quota import (
     RawAnyQuota,
@@ -108,6 +107,9 @@ def of_namespace(applied: RawAppliedQuota, now: datetime) -> Fullness:
 
 def in_use(in_namespaces: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
     """Returns the AppliedQuotas that are in use, which means that at least one object counts against them."""
+    # This loads the quota engine, which most of the plugin's commands don't need.
+    from admission.charged_kinds import CHARGED_KINDS
+
     return [applied for applied in in_namespaces if any(applied["status"].get(plural) for plural in CHARGED_KINDS)]
 
 

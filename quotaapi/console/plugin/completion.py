@@ -13,7 +13,6 @@ from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import ReadOnlyObject
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.periods import DayRange
-from quotaapi.console.plugin.requests import read_requests
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.bills import BillQuery, read_bill
@@ -32,6 +31,8 @@ async def names(session: Session, metavar: str) -> list[str]:
         return await (_usage_groupings if metavar == "GROUP" else _bill_groupings)(session)
     quotas = await chosen_quotas(session)
     if metavar == "REQUEST":
+        from quotaapi.console.plugin.requests import read_requests  # Slow to import, and rarely needed.
+
         return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
     applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
     if metavar == "NAMESPACE/NAME":

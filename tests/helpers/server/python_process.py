@@ -36,7 +36,11 @@ _IMPORTS = {
     "meter": ("quotaapi.cli.meter.command",),
     "join": ("quotaapi.cli.join.command",),
     "ui": ("quotaapi.cli.ui_server",),
-    "quotaapi.cli.kubectl_quota": ("quotaapi.cli.kubectl_quota_commands",),
+    "quotaapi.cli.kubectl_quota": (
+        "quotaapi.cli.kubectl_quota_commands",
+        "quotaapi.console.plugin.why.file_review",
+        "admission.charged_kinds",
+    ),
     "unregister": ("quotaapi.cli.register.command",),
     "register": ("quotaapi.cli.register.command",),
 }

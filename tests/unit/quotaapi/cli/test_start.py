@@ -31,3 +31,12 @@ def test_a_command_that_does_not_connect_loads_no_heavy_package(command: str) ->
     loaded = set(done.stderr.split())
     assert "quotaapi" in loaded
     assert not loaded & HEAVY
+
+
+def test_the_plugin_starts_without_the_quota_engine_and_the_larger_subcommands() -> None:
+    code = "import sys, quotaapi.cli.kubectl_quota_commands, quotaapi.console.plugin.completion; print(*sys.modules)"
+
+    modules = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=120).split()
+
+    unwanted = ("admission.quota.ledgers", "admission.meter_pricing", "quotaapi.console.plugin.why")
+    assert [name for name in modules if name.startswith(unwanted)] == []
