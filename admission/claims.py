@@ -23,9 +23,9 @@ its own field.
 
 **Reporting observed usage needs a separate permission,** the verb `update` on `quotaclaims/status`
 (`admission.plugins.rights.claim_rights`). A client with this permission is called an *observer*. It must always be
-possible to record observed usage, but a claim cannot be created with a status. So an observer may always
-create a claim that asks for nothing, and then write its status. This works even if the claim's namespace or
-binding is being deleted, or the number of claims is at its limit.
+possible to record observed usage, so an observer may always create a claim that asks for nothing. This works even if
+the claim's namespace or binding is being deleted, or the number of claims is at its limit. In a batch, such a claim
+for an object in a cluster can already have its status. Otherwise, the status needs a second request.
 
 Some claims represent objects in a cluster. Only that cluster's meter may write them, because deleting one
 would release quota that is still in use.
@@ -33,7 +33,7 @@ would release quota that is still in use.
 **Spending.** An ordinary claim spends its whole charge from budgets. A claim that represents an object in a
 cluster spends `status.running` instead. That field is empty until an observer has seen the object run. The
 field `spec.objectRef.cluster` tells the two types of claim apart, and only meters can set it. A status
-field wouldn't work for this, because a new claim has no status. `status.lineItems` explains the running
+field wouldn't work for this, because most new claims have no status. `status.lineItems` explains the running
 cost on the bill (`admission.quota.model.line_items`).
 
 **Clients can choose any metric name.** Ledgers add up every metric, even one without a limit. So a limit can

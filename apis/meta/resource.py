@@ -57,6 +57,8 @@ class Resource:
     * `readers` and `writers` say who gets read and write access, such as users with the `view` or the `edit`
       role. The RBAC roles are derived from them.
     * `server_status` names the top-level fields of `status` that only the server writes.
+    * `keeps_sent_status` says whether a new object may have a status, which Kubernetes would drop. It only applies
+      in a batch, to a user who may update that status. The object hasn't been validated yet.
     * `initial_status` returns the status of a new object, given its creator's name and its creationTimestamp.
     * `in_use_finalizer` is a finalizer that keeps a deleted object until it is no longer in use. The final
       admission step raises `InUseError` if the object is still in use.
@@ -98,6 +100,7 @@ class Resource:
     writers: Writers = "operator"
     server_status: frozenset[str] = frozenset()
     initial_status: Callable[[str, str], Object] | None = None
+    keeps_sent_status: Callable[[Object], bool] = lambda _new: False
     in_use_finalizer: str = ""
     released_finalizer: str = ""
     watch_instead: str = ""

@@ -46,6 +46,7 @@ from apis.meta import errors
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.storage.footprint import footprint
+from apis.meta.unstructured import dict_at
 from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB
 from apis.meta.values import Object
 
@@ -128,9 +129,10 @@ class StorageLimits:
         if obj is None or (attributes.subresource and resource is not QUOTA_CLAIM):
             return
         by_tenant = _is_open_to_tenants(resource) and await self._is_tenant(attributes)
+        if by_tenant and _reports_usage(attributes):
+            attributes.relied_on[REPORTED_BY_TENANT] = True
         if attributes.subresource:
             if by_tenant:
-                attributes.relied_on[REPORTED_BY_TENANT] = True
                 self._check_space(attributes, obj)
             return
         is_meters_claim = bool(resource.space(obj))
@@ -258,3 +260,10 @@ def _label_count(obj: Object) -> int:
 def _size(obj: Object) -> int:
     """Returns the size of an object in bytes as JSON, excluding its status."""
     return len(codec.encode({key: value for key, value in obj.items() if key != "status"}))
+
+
+def _reports_usage(attributes: Attributes) -> bool:
+    """Returns whether a request writes a claim's status, either through the subresource or by creating the claim."""
+    if attributes.resource is QUOTA_CLAIM and attributes.old is None:
+        return bool(dict_at(attributes.obj, "status").keys() - QUOTA_CLAIM.server_status)
+    return bool(attributes.subresource)

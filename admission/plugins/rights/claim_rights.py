@@ -28,7 +28,7 @@ from admission.quota.model.usage import decode
 from apis.garden.v1beta1.metering.claim_increase import increased_metrics
 from apis.garden.v1beta1.metering.claim_owners import METERED_PREFIX, is_metered
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE, METERED_CLUSTER, is_retiring, shoot_of_cluster
-from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, charged_of, running_of
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, asks_for_nothing, charged_of, running_of
 from apis.group import GROUP
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote, invalid, not_found
@@ -44,7 +44,7 @@ _CLUSTERS = METERED_CLUSTER.plural
 class ClaimRights:
     """Checks that a user may write the claims of a claim's cluster, and that a new claim agrees with that cluster.
 
-    It also marks an observer's new, empty claim with `FOR_OBSERVATION` (see `admission.claims`).
+    It also marks an observer's new claim with `FOR_OBSERVATION` if it asks for nothing (see `admission.claims`).
     """
 
     def __init__(self, rights: Rights, namespaces: NamespaceLookup, owners: Owners) -> None:
@@ -64,7 +64,7 @@ class ClaimRights:
             return
         if _cluster_of(new) not in ("", _cluster_of(old)):
             await self._check_against_object(attributes, new)
-        if old is None and not charged_of(new) and await self._may(attributes, "update", f"{_CLAIMS}/status"):
+        if old is None and asks_for_nothing(new) and await self._is_observer(attributes):
             attributes.relied_on[FOR_OBSERVATION] = True
 
     async def _check_cluster(self, attributes: Attributes, cluster: str) -> None:
@@ -110,6 +110,11 @@ class ClaimRights:
             allowed = f"name the Shoot {'/'.join(expected)}" if expected else "be absent"
             why = f"must {allowed}, like spec.shootRef of the MeteredCluster {go_quote(name)}"
             raise attributes.invalid(invalid("spec.shootRef", shoot, why))
+
+    async def _is_observer(self, attributes: Attributes) -> bool:
+        status = f"{_CLAIMS}/status"
+        everywhere = await self._rights.may(attributes.user, "update", GROUP, status, "", "")
+        return everywhere or await self._may(attributes, "update", status)
 
     async def _is_meter(self, attributes: Attributes) -> bool:
         sends_batches = await self._may(attributes, "create", f"{_CLAIMS}/batch")

@@ -26,7 +26,7 @@ MAX_PER_NAMESPACE: Final = 128
 MAX_PER_QUOTA: Final = 1024
 
 REPORTED_BY_TENANT: Final = "reported by tenant"
-"""A key in `Attributes.relied_on` that applies these maximums to an update of a claim's status."""
+"""A key in `Attributes.relied_on` that applies these maximums to a request that writes a claim's status."""
 
 
 def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount]) -> Iterator[str]:

@@ -56,7 +56,7 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
         try:
             if MASTERS not in exchange.user.groups:
                 info = replace(info, name="") if exchange.item else _narrowed(info)
-                decision = await authorizer.authorize(exchange.user, info)
+                decision = await _decide(authorizer, exchange, info)
             result = "allowed" if decision.allowed else "denied"
         finally:
             _ATTEMPTS.labels(result).inc()
@@ -65,9 +65,20 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
             _annotate(exchange.audit.annotations, decision)
         if not decision.allowed:
             raise _refusal(exchange.user.name, info, decision, resources)
+        if exchange.item and info.verb == "create" and b'"status"' in exchange.item.body:
+            of_status = replace(info, verb="update", subresource="status")
+            is_master = MASTERS in exchange.user.groups
+            exchange.may_send_status = is_master or (await _decide(authorizer, exchange, of_status)).allowed
         return await inner(exchange)
 
     return handle
+
+
+async def _decide(authorizer: Authorizer, exchange: Exchange, info: RequestInfo) -> Decision:
+    # Most senders of batches may write everywhere, so one cached answer serves all namespaces.
+    if exchange.item and (decision := await authorizer.authorize(exchange.user, replace(info, namespace=""))).allowed:
+        return decision
+    return await authorizer.authorize(exchange.user, info)
 
 
 def _annotate(annotations: dict[str, str], decision: Decision) -> None:

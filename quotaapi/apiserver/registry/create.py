@@ -113,7 +113,9 @@ def new_attributes(
     """
     resource = store.resource
     sent = metadata.shallow_copy(obj)
-    if resource.has_status:
+    if options.may_send_status and resource.keeps_sent_status(obj):
+        prepare.keep_server_status(resource, obj, {})
+    elif resource.has_status:
         obj.pop("status", None)
     suffix = store.random_suffix() if _generates_name(obj) else ""
     if suffix:

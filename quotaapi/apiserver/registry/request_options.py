@@ -18,6 +18,7 @@ class WriteOptions:
     * `force` lets a server-side apply take over fields that other managers own.
     * `sent` contains the fieldManager and fieldValidation parameters as the client sent them. Admission sees
       these rather than the defaulted values.
+    * `may_send_status` lets a create keep its status, if `Resource.keeps_sent_status` agrees.
     """
 
     dry_run: bool = False
@@ -25,6 +26,7 @@ class WriteOptions:
     field_validation: str = "Warn"
     force: bool = False
     sent: Object = field(default_factory=dict, compare=False)
+    may_send_status: bool = False
 
     def to_object(self, operation: str) -> Object:
         """Returns the options as a Kubernetes object, as required by `admission.attributes.OperationOptions`."""

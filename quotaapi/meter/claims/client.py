@@ -116,7 +116,8 @@ class ClaimStore:
         """Updates `claim` with `state` and `attribution`, or creates a claim in `namespace` if `claim` is None.
 
         Returns the server's warnings. The spec and the status are written in two separate requests. Between
-        the two, the claim is charged at least `min(old charge, new charge)`.
+        the two, the claim is charged at least `min(old charge, new charge)`. A new claim that only records an
+        existing object needs just one request.
 
         If the claim `replaces` one in another namespace, it is changed even if its state stays the same.
         """
@@ -136,7 +137,11 @@ class ClaimStore:
             if claim:
                 response = await self._patch(path, body, query=query)
             else:
+                if state.observed and not (state.asked or replaces):
+                    body["status"] = _status_patch(NOTHING, state)
                 response = await self._send("POST", CLAIMS.path(namespace), body, query=query)
+                if dict_at(response.body, "status", "observed"):  # The server may have dropped the status.
+                    return response.warnings
             version = text_at(response.body, "metadata", "resourceVersion")
             warnings = response.warnings
             if before.running and not dict_at(response.body, "status", "running"):
@@ -255,16 +260,7 @@ class ClaimStore:
 
         The update only succeeds if the claim is still at `version`.
         """
-        fields = {
-            "observed": (before.observed, after.observed),
-            "running": (before.running, after.running),
-        }
-        status: Object = {name: _replacing(old, new) for name, (old, new) in fields.items() if old != new}
-        if before.node != after.node:
-            status["node"] = after.node and node_status(after.node)
-        # When nothing is running, the server removes the line items itself.
-        if after.running and before.parts != after.parts:
-            status["lineItems"] = line_items_status(after.parts) or None
+        status = _status_patch(before, after)
         if not status:
             return version
         patch = {"metadata": {"resourceVersion": version}, "status": status}
@@ -330,6 +326,20 @@ def _marks(state: ClaimState) -> dict[str, str]:
 def _in_spec(state: ClaimState) -> object:
     """Returns the fields that are stored in a claim's spec and metadata. One request writes all of them."""
     return state.asked, state.requests, state.uid
+
+
+def _status_patch(before: ClaimState, after: ClaimState) -> Object:
+    fields = {
+        "observed": (before.observed, after.observed),
+        "running": (before.running, after.running),
+    }
+    status: Object = {name: _replacing(old, new) for name, (old, new) in fields.items() if old != new}
+    if before.node != after.node:
+        status["node"] = after.node and node_status(after.node)
+    # When nothing is running, the server removes the line items itself.
+    if after.running and before.parts != after.parts:
+        status["lineItems"] = line_items_status(after.parts) or None
+    return status
 
 
 def _replacing(before: Usage, after: Usage) -> dict[str, str | None]:

@@ -83,3 +83,20 @@ async def test_a_life_costs_three_writes_and_no_read(
         costs.append(await requests(server, fake) - before)
 
     assert costs[-1] == expected
+
+
+async def test_counting_an_existing_pod_costs_one_write(
+    metered: MeteredCluster, server: ServerProcess, fake: CountingCluster
+) -> None:
+    team = await metered.namespace({"pods": "0"})
+    await metered.create_pod("old", team)
+    await metered.patch_pod("old", team, {"spec": {"nodeName": "node"}})
+    await metered.patch_pod("old/status", team, STARTED)
+    before = await requests(server, fake)
+
+    await metered.start_meter()
+    await metered.enforce(prices=[{"metric": "pods", "perHour": "1"}])
+
+    assert await states(metered, team) == {"old": "Running"}
+    cost = await requests(server, fake) - before
+    assert (cost["POST quotaclaims"], cost["PATCH quotaclaims/status"]) == (1, 0)

@@ -127,6 +127,10 @@ def _largest(claim: Object, *paths: tuple[str, str]) -> dict[str, str]:
     return {metric: canonical_quantity(largest[metric][1]) for metric in sorted(largest)}
 
 
+def asks_for_nothing(claim: Object) -> bool:
+    return not _largest(claim, _ASKED)
+
+
 def binding_of(claim: Object) -> tuple[str, str] | None:
     """Returns the (kind, name) of the claim's binding, or None if it has none."""
     ref = at(claim, "spec", "secretBindingRef")
@@ -360,6 +364,7 @@ QUOTA_CLAIM = Resource(
         AGE,
     ),
     has_status=True,
+    keeps_sent_status=lambda new: _is_of_a_cluster(new) and not dict_at(new, *_ASKED),
     writers="claimant",
     server_status=frozenset({"charged"}),
     released_finalizer=METER_FINALIZER,

@@ -69,6 +69,8 @@ async def create(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse
     representation = accepted(exchange.header("Accept"))
     body = await read_object(exchange, rest.resource.kind)
     options = query.create_options(info.query, exchange.header("User-Agent"))
+    if exchange.may_send_status:
+        options = replace(options, may_send_status=True)
     transform.check_response(exchange, representation)
     written = await api.mutations.run(rest.create(exchange.user, info.namespace, body, options))
     return await transform.write_response(exchange, rest.resource, written, representation)

@@ -45,6 +45,7 @@ class Exchange:
     * `item` is set if this API request arrived in a batch, which is a single POST that carries several API
       requests (see `filters.batches`). In that case, `request` is the POST for the whole batch. The handler must
       then return a complete response rather than write it to the connection.
+    * `may_send_status` is true for a create in a batch whose user may also update the object's status.
     * `body` is set if a filter has already received the body.
     * `max_expansion_bytes` limits how much YAML aliases, or the copies in a JSON patch, may add to the body.
     """
@@ -60,6 +61,7 @@ class Exchange:
     item: BatchItem | None = None
     body: bytes | None = None
     max_expansion_bytes: int = MAX_BODY_BYTES
+    may_send_status: bool = False
 
     def header(self, name: str) -> str:
         return (self.item or self.request).headers.get(name, "")
