@@ -93,11 +93,12 @@ class Compaction:
 
         Raises TransactionError or StorageError.
         """
-        if self._known is None:
-            _, found = await self._store.read([COMPACTION_KEY])
-            self._known = found[COMPACTION_KEY].mod_revision
+        # After a restore, a guard with a remembered revision would look like another restore, and reload the cache.
+        _, found = await self._store.read([COMPACTION_KEY])
+        old = found[COMPACTION_KEY].mod_revision
+        if old != self._known:
+            self._known = old
             return
-        old = self._known
         try:
             committed = await self._commit(Transaction({COMPACTION_KEY: old}, [Put(COMPACTION_KEY, b"{}")]))
         except TransactionConflict as conflict:

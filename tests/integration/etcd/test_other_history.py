@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from apis.meta.storage.transaction import Committed, OutcomeUnknown, Unavailable
+from storage.etcd.compaction import Compaction
 from storage.interface import Expired
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
@@ -145,3 +146,29 @@ async def test_past_events_are_not_read_from_a_restored_etcd(own_etcd: EtcdProce
         stack.store.cluster_id = other.store.cluster_id
         with pytest.raises(Expired):
             await anext(stack.store.history(seen.revision - 1, seen.revision))
+
+
+@pytest.mark.parametrize("rounds_in_snapshot", [0, 2, 3], ids=["no key", "an older revision", "the same revision"])
+async def test_compaction_does_not_report_a_restore_again(
+    own_etcd: EtcdProcess, tmp_path: Path, rounds_in_snapshot: int
+) -> None:
+    async with two_histories(own_etcd, tmp_path) as (stack, other, restore):
+        compactor = Compaction(stack.store, stack.commits.commit)
+        in_snapshot = Compaction(other.store, other.commits.commit)
+        for _ in range(3):
+            await compactor.compact_if_due()
+        for _ in range(rounds_in_snapshot):
+            await in_snapshot.compact_if_due()
+        restore()
+        await other.store.current_revision()
+        stack.store.cluster_id = other.store.cluster_id
+        restored_at = await stack.store.current_revision()
+        relists: list[bool] = []
+        stack.store.restores.on_restore = lambda: relists.append(True)
+
+        for _ in range(3):
+            await compactor.compact_if_due()
+
+        assert not relists
+        with pytest.raises(Expired):
+            await other.store.range("", revision=restored_at)
