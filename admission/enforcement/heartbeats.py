@@ -9,7 +9,7 @@ The heartbeat that moves it again stores the gap, in the same transaction. That 
 * If writes fail, are refused or wait in a backlog, it stands still for their namespaces.
 * If a replica cannot watch a Meter's objects, it names all namespaces that the Meter selects.
 * If a Meter or a MeteredCluster is deleted, the record is *retired*. It is picked up again if they come back, even
-  if the cluster then has another name.
+  if the cluster then has another name. A different cluster that takes the name starts afresh.
 
 For a restricted member, "all namespaces" only means those that it may charge. They are stored with the time, so that
 neither a later restriction nor the deletion of the MeteredCluster changes which bills list a gap.
@@ -113,6 +113,10 @@ class Heartbeat(NamedTuple):
     def spending_ends(self) -> datetime:
         """The time at which the sender's pods or ResourceClaims stop spending, unless it is heard again."""
         return self.heard + STOP_AFTER
+
+    def is_from(self, cluster_uid: str) -> bool:
+        """Reports whether the cluster with this uid may have sent the heartbeat. Not every record has a uid."""
+        return self.cluster_uid in ("", cluster_uid)
 
     def is_overdue(self, now: datetime) -> bool:
         return now - self.time > TIMEOUT

@@ -74,6 +74,8 @@ class HeartbeatStore:
             ended: set[Gap] = set()
             for sender, progress in reported.items():
                 retired = stored[sender.retired_key].record
+                if retired and not Heartbeat.of_record(retired).is_from(uid):
+                    retired = None  # It is kept, because its cluster may come back under another name.
                 record = stored[sender.key].record or retired
                 if record is None and not progress.is_watching:
                     continue  # Metering hasn't begun yet.

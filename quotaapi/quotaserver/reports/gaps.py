@@ -12,6 +12,7 @@ from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import text_at
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.reports.sources import ReportSources
 
@@ -46,13 +47,17 @@ async def _expected_again(sources: ReportSources, retired: Sequence[Record]) -> 
     def created(key: str) -> datetime:
         return parse_rfc3339(existing[key].object()["metadata"]["creationTimestamp"])
 
+    @cache
+    def cluster_uid(key: str) -> str:
+        return text_at(existing[key].object(), "status", "clusterUID")
+
     def is_expected(record: Record) -> bool:
         last = Heartbeat.of_record(record)
-        keys = {
-            object_key(METER.plural, "", last.sender.meter),
-            object_key(METERED_CLUSTER.plural, "", last.sender.cluster),
-        }
-        return keys <= existing.keys() and max(map(created, keys)) > last.heard
+        meter = object_key(METER.plural, "", last.sender.meter)
+        cluster = object_key(METERED_CLUSTER.plural, "", last.sender.cluster)
+        if meter not in existing or cluster not in existing:
+            return False
+        return last.is_from(cluster_uid(cluster)) and max(created(meter), created(cluster)) > last.heard
 
     return [record async for part in in_parts(retired) for record in part if is_expected(record)]
 

@@ -8,8 +8,10 @@ import pytest_asyncio
 
 from admission.enforcement.heartbeats import Progress, Sender
 from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES
+from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.cli.join.member import Member
 from quotaapi.quotaserver.heartbeat_store import HeartbeatStore
+from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import World, a_world
 from tests.helpers.objects.builders import a_claim, a_meter, a_metered_cluster
 
@@ -103,3 +105,31 @@ async def test_hibernating_under_the_new_name_is_no_gap(world: World) -> None:
     await beat(world, name="new")
 
     assert await bills_with_a_gap(world) == set()
+
+
+@pytest.mark.parametrize(("uid", "bills"), [("1", {TOTAL, *NAMESPACES}), ("2", set())])
+async def test_the_time_since_a_retirement_is_only_a_gap_for_the_same_cluster(world: World, uid, bills) -> None:
+    await beat(world, uid="1")
+    await store_of(world).retire(Sender("pods", "west"))
+    world.wait(days=90)
+
+    await world.have(a_meter(), a_metered_cluster("west"))
+    assert await bills_with_a_gap(world) == set()
+
+    await world.registry.served["meteredclusters"].patch(
+        USER, "", "west", lambda stored: stored | {"status": {"clusterUID": uid}}, WriteOptions(), subresource="status"
+    )
+    assert await bills_with_a_gap(world) == bills
+
+    await beat(world, uid=uid)
+    assert await bills_with_a_gap(world) == bills
+
+
+async def test_a_renamed_cluster_has_its_gap_although_another_took_its_old_name(world: World) -> None:
+    await beat(world, name="old")
+    await store_of(world).retire(Sender("pods", "old"))
+    world.wait(hours=1)
+    await beat(world, name="old", uid="2")
+    await beat(world, name="new")
+
+    assert [gap["cluster"] for gap in (await world.bill())["gaps"]] == ["new"]

@@ -384,7 +384,7 @@ async def test_short_troubles_of_different_kinds_add_up(world: World) -> None:
     assert await gaps(world) == [a_gap_in(["shop"], 0), a_gap_in(["lab"], 30)]
 
 
-async def test_a_cluster_that_is_created_again_has_a_gap_even_before_its_meter_is_back(world: World) -> None:
+async def test_a_cluster_without_a_known_uid_has_a_gap_as_soon_as_it_is_created_again(world: World) -> None:
     await world.registry.served["meteredclusters"].delete(USER, "", "east", DeleteOptions(release_finalizer=True))
     await run(world, 300)
     assert await gaps(world) == []
