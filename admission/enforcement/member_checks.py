@@ -30,13 +30,17 @@ def member_namespaces(
             yield Verdict("True", METERED, message)
     if unmetered := clusters_with(NamespaceReason.NOT_METERED):
         message = f"one of the quota's namespaces is not metered in {named_clusters(unmetered)}: {_see(unmetered)}"
-        if metering.affecting(quota, meter, unmetered):
-            yield Verdict("False", "NamespacesNotMetered", message)
-        else:
-            yield Verdict("True", METERED, message)
+        # These members may charge the namespace. They needn't have claims, because an unmetered namespace gets none.
+        yield Verdict("False", "NamespacesNotMetered", message)
     if failing_open := clusters_with(NamespaceReason.FAILS_OPEN):
         message = f"a namespace in {named_clusters(failing_open)} admits all API requests during an outage"
         yield Verdict("True", NamespaceReason.FAILS_OPEN.value, message)
+    if failing_closed := clusters_with(NamespaceReason.FAILS_OPEN_ONLY_ON_HUB):
+        message = (
+            f"a namespace in {named_clusters(failing_closed)} does not fail open, because only its namespace on the "
+            f"hub has that label: {_see(failing_closed)}"
+        )
+        yield Verdict("True", METERED, message)
 
 
 def _see(clusters: set[str]) -> str:

@@ -149,14 +149,19 @@ def unselected_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | 
 
 
 def fail_open_namespaces(meters: Sequence[MeterState], namespaces: Mapping[str, Object]) -> Iterator[Verdict]:
-    """Yields a verdict if some of a quota's namespaces can exceed its limits during an outage."""
+    """Yields a verdict if some of a quota's namespaces can exceed its limits on the hub during an outage.
+
+    The hub's labels have no such effect in members, which report their own (see `member_checks`).
+    """
     names = sorted(
         name
         for name, namespace in namespaces.items()
         if text_at(namespace, "metadata", "labels", FAILURE_POLICY_LABEL) == IGNORE
     )
-    if names and any(meter.uses_selector for meter in meters):
-        yield Verdict("True", "FailsOpen", f"all API requests in {some_names(names)} are admitted during an outage")
+    hubs = {cluster for meter in meters if meter.uses_selector for cluster in meter.hubs}
+    if names and hubs:
+        message = f"in {named_clusters(hubs)}, all API requests in {some_names(names)} are admitted during an outage"
+        yield Verdict("True", "FailsOpen", message)
 
 
 def ignored_namespaces(

@@ -5,9 +5,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.metering.meter_status import is_emergency, is_silent
 from apis.garden.v1beta1.metering.meteredcluster import entries_of, is_hub, is_retiring, shoot_of_cluster
-from apis.meta.unstructured import list_at, text_at
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_WEBHOOK, Finding, error, skipped, warning
 from quotaapi.cli.doctor.state import METER, ClusterState
@@ -56,10 +57,10 @@ def check_clusters(state: ClusterState) -> Iterator[Finding]:
         remedy = f"Run `quotaapi doctor` against them, or delete their MeteredClusters. See {_GUIDE}."
         yield warning("NoMeterReports", problem, remedy)
     for cluster in state.clusters:
-        for condition in list_at(cluster, "status", "conditions"):
-            if condition["type"] != "Ready" and condition["status"] == "False":
-                problem = f"In the cluster {_name(cluster)}, {condition['message']}"
-                yield warning(condition["reason"], problem, f"See {_GUIDE}.")
+        match = namespaces_condition(cluster)
+        if match.get("status") == "False" and not shoot_of_cluster(cluster):
+            problem = f"The cluster {_name(cluster)} reports that {match['message']}"
+            yield error(match["reason"], problem, 'See docs/reference/member-namespaces.md, "Mistakes".')
     yield from _orphaned_claims(state)
 
 

@@ -25,7 +25,7 @@ from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import CredentialRefused
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
-from quotaapi.meter.cluster.hub import HEALTH_PATH, NOT_READY
+from quotaapi.meter.cluster.hub import HEALTH_PATH, NAMESPACES_DIFFER, NOT_READY
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.reconciler import probe
 
@@ -117,7 +117,7 @@ class ClusterState:
     def has_api(self) -> bool:
         """Whether quotaapi's API works. In a member, it does unless the meter says that it can't use the hub."""
         if self.hub:
-            return all(reason == NOT_READY for reason in self.hub_faults or ())
+            return all(reason in (NOT_READY, NAMESPACES_DIFFER) for reason in self.hub_faults or ())
         return self.api_service is not None and not self.api_error
 
     @property

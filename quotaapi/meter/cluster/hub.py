@@ -9,6 +9,7 @@ replica whose credential is refused becomes unready, because that doesn't pass, 
 
 from typing import Final, NamedTuple
 
+from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.metering.meter_status import EARLIER_WRITES, is_ready, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from quotaapi.kube.errors import Forbidden, KubeError, Unauthorized
@@ -21,6 +22,7 @@ UNREACHABLE: Final = "HubUnreachable"
 UNAVAILABLE: Final = "HubUnavailable"
 NOT_JOINED: Final = "NotJoined"
 NOT_READY: Final = "ClusterNotReady"
+NAMESPACES_DIFFER: Final = "NamespacesDiffer"
 
 
 class HubFault(NamedTuple):
@@ -53,7 +55,7 @@ def connection_fault(context: MeterContext) -> HubFault | None:
 
 
 def health(context: MeterContext) -> HubFault | None:
-    """Returns the first thing that keeps the hub from seeing this cluster as ready, or None."""
+    """Returns the first thing that keeps the hub's quotas from applying in this cluster, or None."""
     membership = context.membership
     if fault := connection_fault(context):
         return fault
@@ -65,7 +67,11 @@ def health(context: MeterContext) -> HubFault | None:
         return HubFault(NOT_READY, "no Meter has been reported for this cluster, so nothing is counted")
     reasons = {entry["name"]: ready_condition(entry).get("reason") for entry in entries if not is_ready(entry)}
     unready = ", ".join(f"{name} ({reason})" for name, reason in reasons.items() if reason != EARLIER_WRITES)
-    return HubFault(NOT_READY, f"these Meters are not ready in this cluster: {unready}") if unready else None
+    if unready:
+        return HubFault(NOT_READY, f"these Meters are not ready in this cluster: {unready}")
+    if (match := namespaces_condition(membership.obj)).get("status") == "False":
+        return HubFault(NAMESPACES_DIFFER, f"some namespaces here don't match those on the hub ({match['reason']})")
+    return None
 
 
 def refused_credential(url: str, cluster: str) -> str:

@@ -5,17 +5,17 @@ the hub's namespace, and looks for quotas that only select the result.
 """
 
 import asyncio
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import Final, NoReturn
 
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.member_namespaces import MAX_LISTED, NAMESPACES_MATCH, NamespaceReason
-from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE, NODES
-from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
+from apis.garden.v1beta1.metering.meter import FAIL, FAILURE_POLICY_LABEL, IGNORE, NODES
+from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO, restriction_of
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
+from apis.group import GROUP
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.meter.cluster.context import MeterContext
-from quotaapi.meter.cluster.namespace_scope import Scope
 from quotaapi.meter.cluster.namespaces import NAME_LABEL, Labels
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.status.cluster_status import ClusterStatus, Readiness
@@ -28,7 +28,10 @@ _MISTAKES: Final = {
     NamespaceReason.MISSING: f"the hub has no namespace for {{}}: create it there, or set the label {CHARGE_TO} here",
     NamespaceReason.TERMINATING: f"the hub's namespace for {{}} is being deleted: set the label {CHARGE_TO} here, "
     "or delete the namespace here too",
-    NamespaceReason.NOT_METERED: "a Meter selects the hub's namespace for {}, but not the one here: add its label here",
+    NamespaceReason.NOT_METERED: "a Meter selects the hub's namespace for {}, but not the one here: add the Meter's "
+    f"label here, which by default is quota.{GROUP}/metered=true",
+    NamespaceReason.FAILS_OPEN_ONLY_ON_HUB: "the hub's namespace for {} fails open, but the one here doesn't: add the "
+    f"label {FAILURE_POLICY_LABEL}={IGNORE} here, or give it the value {FAIL} if the difference is intended",
 }
 
 
@@ -49,37 +52,46 @@ class NamespaceCheck:
 
     async def _reconcile(self, _cluster: str) -> Again:
         namespaces = self._context.namespaces
-        scopes = [inventory.scope for name, inventory in self._inventories.items() if name != NODES]
-        inputs = scopes, dict(self._context.quotas), [dict(informer.values) for informer in namespaces.informers]
+        inventories = [inventory for name, inventory in self._inventories.items() if name != NODES]
+        scopes = [inventory.scope for inventory in inventories]
+        restriction = restriction_of(self._context.membership.obj, lambda _cluster: ())
+        known = [dict(informer.values) for informer in namespaces.informers]
+        inputs = scopes, restriction, dict(self._context.quotas), known
         if inputs == self._checked:
             return _ROUND_SECONDS
         found: list[RawMemberNamespace] = []
         for name, labels in sorted(namespaces.active()):
-            found += self._findings(name, labels, scopes)
+            found += self._findings(name, labels, inventories)
             await asyncio.sleep(0)  # Admission reviews must not wait while every quota is matched.
+        found = [finding for finding in found if not _is_unrelated(finding, restriction)]
         ranked = [finding for reason in NamespaceReason for finding in found if finding["reason"] == reason]
         self._status.namespaces = ranked[:MAX_LISTED]
         self._status.conditions[NAMESPACES_MATCH] = _condition(found)
         self._checked = inputs
         return _ROUND_SECONDS
 
-    def _findings(self, name: str, labels: Labels, scopes: Sequence[Scope]) -> Iterator[RawMemberNamespace]:
+    def _findings(self, name: str, labels: Labels, inventories: Sequence[Inventory]) -> Iterator[RawMemberNamespace]:
         context = self._context
         on_hub = context.namespaces.on_hub(name)
 
         def finding(reason: NamespaceReason) -> RawMemberNamespace:
             return {"name": name, "chargedTo": context.namespaces.charged_to(name), "reason": reason.value}
 
-        idle = [scope for scope in scopes if not scope.selects(name, labels, has_claim=False)]
+        active = [inventory for inventory in inventories if inventory.scope.selects(name, labels, has_claim=False)]
+        idle = [inventory.scope for inventory in inventories if inventory not in active]
         if on_hub and any(scope.selects(name, on_hub.labels, has_claim=False) for scope in idle):
             yield finding(NamespaceReason.NOT_METERED)
-        if len(idle) == len(scopes):
+        if not active:
             return
         if on_hub is None or on_hub.is_terminating:
             yield finding(NamespaceReason.TERMINATING if on_hub else NamespaceReason.MISSING)
             return
-        if labels.get(FAILURE_POLICY_LABEL) == IGNORE:
+        policy = labels.get(FAILURE_POLICY_LABEL)
+        needs_label = any(inventory.meter["spec"].get("failurePolicy") != IGNORE for inventory in active)
+        if policy == IGNORE:
             yield finding(NamespaceReason.FAILS_OPEN)
+        elif needs_label and policy != FAIL and on_hub.labels.get(FAILURE_POLICY_LABEL) == IGNORE:
+            yield finding(NamespaceReason.FAILS_OPEN_ONLY_ON_HUB)
         added = {key: value for key, value in labels.items() if key not in (NAME_LABEL, CHARGE_TO)}
         combined = {**on_hub.labels, **added}
         for quota in sorted(context.quotas) if combined != on_hub.labels else ():
@@ -88,6 +100,12 @@ class NamespaceCheck:
                     **finding(NamespaceReason.LABELS_DIFFER),
                     "quotaRef": {"namespace": quota.namespace, "name": quota.name},
                 }
+
+
+def _is_unrelated(finding: RawMemberNamespace, restriction: Set[str]) -> bool:
+    """Reports whether a namespace is rightly unmetered, because the member may not charge its namesake on the hub."""
+    is_forbidden = bool(restriction) and finding["chargedTo"] not in restriction
+    return is_forbidden and finding["reason"] == NamespaceReason.NOT_METERED
 
 
 def _condition(found: Sequence[RawMemberNamespace]) -> Readiness:

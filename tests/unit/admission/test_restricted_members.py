@@ -7,7 +7,9 @@ import pytest
 from admission.enforcement.condition import judge
 from admission.enforcement.metering import Metering, MeterState
 from admission.enforcement.verdict import Verdict
+from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE
 from apis.meta.values import Object
+from tests.helpers.facts import mentions
 from tests.helpers.fakes.meter_states import HUB_UID, a_member, state_in
 from tests.helpers.objects.builders import a_core, a_metered_cluster, a_quota, an_entry
 
@@ -40,6 +42,7 @@ def finding(reason: str, namespace: str, **fields: object) -> Object:
         ({"meters": [an_entry(deviceClassMetrics=[GPU])]}, "NoMeter"),
         (finding("LabelsDiffer", "shop", quotaRef=QUOTA), "LabelsDiffer"),
         (finding("LabelsDiffer", "maps", quotaRef=QUOTA), "LabelsDiffer"),
+        (finding("NotMetered", "shop"), "NamespacesNotMetered"),
         (finding("FailsOpen", "shop"), "FailsOpen"),
     ],
 )
@@ -65,3 +68,20 @@ def test_it_cannot_choose_the_labels_of_an_uncounted_namespace() -> None:
 @pytest.mark.parametrize("namespaces", ["maps", "*"])
 def test_a_member_that_reports_the_hubs_uid_stays_a_member(namespaces: str) -> None:
     assert judged({"clusterUID": HUB_UID, "meters": [an_entry("EmergencySwitch")]}, namespaces).status == "True"
+
+
+@pytest.mark.parametrize(("has_meter", "reason"), [(True, "FailsOpen"), (False, "Metered")])
+def test_the_hubs_label_only_promises_to_fail_open_on_the_hub(has_meter: bool, reason: str) -> None:
+    hub = a_metered_cluster("central") | {
+        "status": {"clusterUID": HUB_UID, "meters": [an_entry()] if has_meter else []}
+    }
+    meter = state_in(hub, a_member("*", **finding("FailsOpenOnlyOnHub", "shop")))
+    metering = Metering({"pods": meter}, has_profiles=False, now=datetime(2026, 1, 2, tzinfo=UTC))
+    shop = a_core("Namespace", "shop")
+    shop["metadata"]["labels"] = {FAILURE_POLICY_LABEL: IGNORE}
+
+    verdict = judge(a_quota(scope="shared", metrics={GPU: "1"}, selects={}), {"shop": shop}, metering)
+
+    assert verdict[:2] == ("True", reason)
+    assert mentions(verdict.message, "west", "does not fail open")
+    assert mentions(verdict.message, "central", "admitted") == has_meter

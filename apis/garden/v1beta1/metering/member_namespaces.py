@@ -19,10 +19,11 @@ class NamespaceReason(StrEnum):
     """Why a namespace is listed. If there are too many, the reasons that come first here are kept."""
 
     LABELS_DIFFER = "LabelsDiffer"
+    NOT_METERED = "NotMetered"
     MISSING = "MissingOnHub"
     TERMINATING = "TerminatingOnHub"
+    FAILS_OPEN_ONLY_ON_HUB = "FailsOpenOnlyOnHub"
     FAILS_OPEN = "FailsOpen"
-    NOT_METERED = "NotMetered"
 
 
 MEMBER_NAMESPACES: Final = ListOf(
@@ -37,7 +38,8 @@ MEMBER_NAMESPACES: Final = ListOf(
                 doc="`MissingOnHub` and `TerminatingOnHub` describe the hub's namespace, and mean that new objects are "
                 "refused. `LabelsDiffer` means that a quota would select the hub's namespace if that had the member's "
                 "labels. `NotMetered` means that a Meter selects the namespace only on the hub. `FailsOpen` is no "
-                "mistake: the namespace's objects are admitted during an outage.",
+                "mistake: the namespace's objects are admitted during an outage. `FailsOpenOnlyOnHub` means that "
+                "they are refused, because only the hub's namespace has the label for that.",
                 max_length=63,
             ),
             "quotaRef": quota_reference("For `LabelsDiffer`, the quota that doesn't apply.", immutable=False),

@@ -46,6 +46,10 @@ NAMED: Object = {
             [hub.CREDENTIAL_REFUSED],
         ),
         (MEMBER | {"hub_faults": {hub.NOT_READY: ""}, "probe_error": "timeout"}, ["WebhookUnreachable"]),
+        (
+            MEMBER | {"hub_faults": {hub.NAMESPACES_DIFFER: ""}, "probe_error": "timeout"},
+            [hub.NAMESPACES_DIFFER, "WebhookUnreachable"],
+        ),
         (MEMBER | {"hub_faults": None, "pods": [pod(METER, 0, CRASHED)]}, ["PodCrashing"]),
         (MEMBER | {"hub_faults": None, "workloads": {}}, ["MeterMissing"]),
         (MEMBER | {"policy_bindings": {}, "deactivated": []}, ["NoDeletionPolicy", "KueueIgnoresBudgets"]),
