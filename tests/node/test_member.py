@@ -66,7 +66,7 @@ def test_a_member_joins_rotates_its_token_and_leaves(bare_node: Node, shell: She
     assert len(our_pods(bare_node)) == 2
     until(Team(bare_node, "maps").phases, ["Running"])
     assert mentions(shell(commands("refused")).stderr, "exceeded quota", "default/maps")
-    run(shell, f"! {commands('refused')}", "quotaapi doctor --context east")
+    run(shell, f"! {commands('refused')}", commands("check"))
 
     run(shell, """kubectl --context hub patch squota maps --type=merge -p '{"spec": {"metrics": {"pods": "1M"}}}'""")
     assert refusals_while_rotating(bare_node, shell) == []

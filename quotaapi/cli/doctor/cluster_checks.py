@@ -19,7 +19,7 @@ _GUIDE: Final = "docs/tasks/clusters.md"
 _REMEDIES: Final = {
     hub.CREDENTIAL_REFUSED: f'See {_GUIDE}, "Join a cluster".',
     hub.UNREACHABLE: "Check the network from this cluster's pods to the hub. "
-    "If the address or its certificate is wrong, run `quotaapi join` again with --hub-url.",
+    "If the hub has a new CA, join again. If its address is wrong, also pass --hub-url to `quotaapi join`.",
     hub.NOT_JOINED: f'See {_GUIDE}, "Join a cluster" and "Remove a member".',
 }
 

@@ -64,6 +64,7 @@ async def _run(options: argparse.Namespace) -> None:
 async def _join(client: KubeClient, member: Member, options: argparse.Namespace) -> None:
     own = _own_entry(options)
     desired = await hub.desired_objects(client, member, options.namespaces)
+    is_taken = await hub.is_name_taken(client, member)
     for obj in desired:
         _note(await apply(client, obj))
     for binding in await hub.surplus_bindings(client, member, desired):
@@ -81,6 +82,11 @@ async def _join(client: KubeClient, member: Member, options: argparse.Namespace)
     _note(f"The output contains a token for {url}, so keep it secret.")
     if _LOOPBACK.fullmatch(urlsplit(url).hostname or ""):
         _note("Warning: pods in another cluster can't reach that address. Pass one that they can reach with --hub-url.")
+    if is_taken:
+        _note(
+            f"Warning: a cluster has already joined as {member.name}. If you have rebuilt or replaced it, the new one "
+            "refuses pods until you hand the name over. After Helm, run `quotaapi doctor` there to get the command."
+        )
     if issued.earlier:
         _note(f"Once the member uses the new token, run `quotaapi join {member.name} --revoke-old-tokens`.")
 

@@ -57,6 +57,11 @@ async def desired_objects(client: KubeClient, member: Member, namespaces: Sequen
     ]
 
 
+async def is_name_taken(client: KubeClient, member: Member) -> bool:
+    """Reports whether the member's name belongs to a cluster. The hub can't tell if that is the one that is joining."""
+    return bool(text_at(await find(client, path_of(member.metered_cluster())), "status", "clusterUID"))
+
+
 async def surplus_bindings(client: KubeClient, member: Member, desired: Sequence[Object]) -> list[Object]:
     """Returns the member's stored bindings that are not among the `desired` objects."""
     paths = set(map(path_of, desired))
