@@ -61,6 +61,7 @@ def check_clusters(state: ClusterState) -> Iterator[Finding]:
         if match.get("status") == "False" and not shoot_of_cluster(cluster):
             problem = f"The cluster {_name(cluster)} reports that {match['message']}"
             yield error(match["reason"], problem, 'See docs/reference/member-namespaces.md, "Mistakes".')
+    yield from _orphaned_accounts(state)
     yield from _orphaned_claims(state)
 
 
@@ -82,6 +83,23 @@ def _silence(clusters: list[Object]) -> Iterator[Finding]:
 def _awaits_meter(state: ClusterState, cluster: Object) -> bool:
     is_own = is_hub(cluster, state.cluster_uid)
     return bool(state.meters) and not (entries_of(cluster) or is_own or shoot_of_cluster(cluster))
+
+
+def _orphaned_accounts(state: ClusterState) -> Iterator[Finding]:
+    """Yields the members that a restore has lost. Their accounts remain, because Kubernetes stores those."""
+    known = set(map(_name, state.clusters))
+    for account, name in state.member_accounts.items():
+        if name not in known:
+            problem = (
+                f"The member {name} has the account {account}, but no MeteredCluster. "
+                "Nothing is counted there, and by default its pods are refused."
+            )
+            remedy = (
+                f"If you have retired it, run `{state.kubectl} delete serviceaccount {account}`.\n"
+                "Otherwise, create the MeteredCluster again. The member keeps its token:"
+            )
+            command = f"quotaapi join {shlex.quote(name)} --dry-run | kubectl apply -f -"
+            yield error("AccountWithoutCluster", problem, remedy, command)
 
 
 def _orphaned_claims(state: ClusterState) -> Iterator[Finding]:

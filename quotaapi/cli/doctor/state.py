@@ -16,6 +16,7 @@ from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
 from quotaapi.cli.doctor.retries import Retries, read_retries
+from quotaapi.cli.join import member
 from quotaapi.cli.register.objects import NAME
 from quotaapi.console.client.hub import HubInfo, find_hub
 from quotaapi.kube import kueue
@@ -56,6 +57,7 @@ class ClusterState:
       phase for as long as quotaapi's APIService exists.
     * `namespace` is quotaapi's own namespace. The fields from `workloads` to `store_id` describe its contents.
       `workloads` has its Deployments, StatefulSets and CronJobs by name, and `pods` leaves out terminating pods.
+      `member_accounts` maps the name of each member's ServiceAccount to the member.
     * `nodes` has the nodes by name, with only their labels, spec and conditions.
     * `policy_bindings` has the bindings of the chart's ValidatingAdmissionPolicies by name. `policies` names all
       policies.
@@ -83,6 +85,7 @@ class ClusterState:
     volume_claims: Mapping[str, Object] = field(default_factory=dict)
     secrets: Set[str] = frozenset()
     network_policies: Mapping[str, Object] = field(default_factory=dict)
+    member_accounts: Mapping[str, str] = field(default_factory=dict)
     store_id: str = ""
     storage_classes: Set[str] = frozenset()
     health: Mapping[str, bool] = field(default_factory=dict)
@@ -256,6 +259,9 @@ async def _with_own_namespace(client: KubeClient, state: ClusterState) -> Cluste
     ours = f"v1/namespaces/{state.namespace}"
     pods = await _items(client, f"/api/{ours}/pods")
     secrets = await client.request("GET", f"/api/{ours}/secrets", accept=_ONLY_METADATA)
+    accounts, _ = await list_all(
+        client, f"/api/{ours}/serviceaccounts", {"labelSelector": member.LABEL}, _account_and_member
+    )
     return replace(
         state,
         workloads={
@@ -269,8 +275,13 @@ async def _with_own_namespace(client: KubeClient, state: ClusterState) -> Cluste
         volume_claims=await _by_name(client, f"/api/{ours}/persistentvolumeclaims"),
         secrets={secret["metadata"]["name"] for secret in list_at(secrets.body, "items")},
         network_policies=await _by_name(client, f"/apis/networking.k8s.io/{ours}/networkpolicies"),
+        member_accounts=dict(accounts),
         store_id=text_at(await find(client, f"/api/{ours}/configmaps/{CONFIG_MAP}"), "data", "id"),
     )
+
+
+def _account_and_member(account: Object) -> tuple[str, str]:
+    return account["metadata"]["name"], account["metadata"]["labels"][member.LABEL]
 
 
 async def _with_health(client: KubeClient, state: ClusterState) -> ClusterState:

@@ -58,6 +58,8 @@ NAMED: Object = {
         ({"clusters": [a_metered_cluster("west", an_entry(NO_HEARTBEAT))]}, ["ClusterSilent"]),
         ({"clusters": [a_metered_cluster("west")]}, ["NoMeterReports"]),
         ({"clusters": [WEST | {"status": WEST["status"] | {"conditions": [MISMATCH]}}]}, ["Mismatch"]),
+        ({"member_accounts": {"quotaapi-member-east": "east"}}, []),
+        ({"member_accounts": {"quotaapi-member-late": "late"}}, ["AccountWithoutCluster"]),
         ({"claims_by_cluster": {"gone": 3}}, ["ClaimsWithoutCluster"]),
         (NAMED | {"claims_by_cluster": {"west": 3}}, [hub.NOT_JOINED]),
         (NAMED | {"clusters": [WEST | {"status": {"clusterUID": "other"}}]}, [hub.NOT_JOINED]),
