@@ -42,6 +42,12 @@ _AGE: Final = metrics.sampled(
     "Time since the last heartbeat that a cluster's meter has sent for a Meter. Shoots are left out.",
     ("meter", "metered_cluster"),
 )
+_DELAY: Final = metrics.sampled(
+    "quotaapi_claim_delay_seconds",
+    "Longest time for which a Meter's claims in a namespace had been out of date at the cluster's last heartbeat. "
+    "Shoots are left out.",
+    ("meter", "metered_cluster"),
+)
 
 _Stored = Mapping[str, Snapshot]
 
@@ -181,14 +187,18 @@ def _end_gaps(stored: _Stored, ongoing: Sequence[Gap], now: datetime) -> Iterato
 
 @dataclass(frozen=True, slots=True, eq=False)
 class HeartbeatCollector:
-    """Reports the age of the ordinary clusters' heartbeats to Prometheus."""
+    """Reports the age of the ordinary clusters' heartbeats, and the delays that they name, to Prometheus."""
 
     reader: Reader
     clock: Clock
 
     def collect(self) -> Iterator[Metric]:
         now = self.clock()
-        heartbeats = map(Heartbeat.of_record, self.reader.cached(heartbeats_prefix()) or ())
-        yield _AGE.by(
-            {(last.sender.meter, last.sender.cluster): (now - last.time).total_seconds() for last in heartbeats}
-        )
+        stored = map(Heartbeat.of_record, self.reader.cached(heartbeats_prefix()) or ())
+        heartbeats = {(last.sender.meter, last.sender.cluster): last for last in stored}
+        yield _AGE.by({labels: (now - last.time).total_seconds() for labels, last in heartbeats.items()})
+        yield _DELAY.by({labels: _longest_delay(last).total_seconds() for labels, last in heartbeats.items()})
+
+
+def _longest_delay(last: Heartbeat) -> timedelta:
+    return last.heard - min(last.delayed.values(), default=last.heard)

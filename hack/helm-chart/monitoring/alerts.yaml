@@ -343,6 +343,12 @@ groups:
       severity: critical
     annotations:
       summary: The meter of the cluster {{ $labels.metered_cluster }} has stopped sending heartbeats. Quotas may not be enforced there, and the bill has a gap.
+  - alert: QuotaapiClaimsDelayed
+    expr: max by (job, metered_cluster) (min by (job, metered_cluster, meter) (quotaapi_claim_delay_seconds)) > 90
+    labels:
+      severity: warning
+    annotations:
+      summary: The meter of the cluster {{ $labels.metered_cluster }} cannot keep its claims up to date, so the bill has a growing gap.
   - alert: QuotaapiEmergencySwitchOn
     expr: max by (job) (quotaapi_meter_emergency_switch) == 1
     labels:

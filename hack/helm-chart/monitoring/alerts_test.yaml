@@ -396,6 +396,25 @@ tests:
       exp_annotations:
         summary: The meter of the cluster east has stopped sending heartbeats. Quotas may not be enforced there, and the bill has a gap.
 
+- name: a meter sends heartbeats, but cannot write its claims for a while
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_claim_delay_seconds{job="quotaapi", instance="a", meter="pods", metered_cluster="east"}'
+    values: '0 60 120 0'
+  alert_rule_test:
+  - eval_time: 1m
+    alertname: QuotaapiClaimsDelayed
+    exp_alerts: []
+  - eval_time: 2m
+    alertname: QuotaapiClaimsDelayed
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi, metered_cluster: east}
+      exp_annotations:
+        summary: The meter of the cluster east cannot keep its claims up to date, so the bill has a growing gap.
+  - eval_time: 3m
+    alertname: QuotaapiClaimsDelayed
+    exp_alerts: []
+
 - name: etcd fills up, and no limit is assumed if it is not known
   interval: 1m
   input_series:

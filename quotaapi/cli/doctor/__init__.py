@@ -11,7 +11,7 @@ which the components depend on each other, and a check that depends on a broken 
     node_checks      dead nodes, and replicas that share a node
     storage_checks   etcd, the store's ID and backups
     serving_checks   the servers, the API, the meter, its webhook and the Jobs
-    cluster_checks   a member's connection to its hub, and the hub's MeteredClusters
+    cluster_checks   a member's connection to its hub, and the hub's MeteredClusters and their gaps
     setting_checks   Meters, prices, quotas and policies
     device_checks    GPUs and other devices that teams could use for free
     workload_checks  the teams' workloads that lack pods

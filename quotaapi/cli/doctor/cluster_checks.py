@@ -1,13 +1,14 @@
 """Checks a member's connection to its hub, and on the hub, the state of all clusters."""
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.metering.meter_status import is_emergency, is_silent
 from apis.garden.v1beta1.metering.meteredcluster import entries_of, is_hub, is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.wire.bill import RawGap
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_WEBHOOK, Finding, error, skipped, warning
@@ -115,6 +116,35 @@ def _orphaned_claims(state: ClusterState) -> Iterator[Finding]:
         kubeconfig = "<(kubectl config view --minify --flatten)"
         command = f"quotaapi meter --uninstall --cluster={shlex.quote(name)} --quota-kubeconfig {kubeconfig}"
         yield error("ClaimsWithoutCluster", problem, remedy, command)
+
+
+def check_gaps(state: ClusterState) -> Iterator[Finding]:
+    """Yields a finding for each cluster with an ongoing gap. Its meter can be ready although its writes fail."""
+    if state.bill_error:
+        yield skipped(f"It can't be read: {state.bill_error}")
+    silent = {_name(cluster) for cluster in state.clusters if any(map(is_silent, entries_of(cluster)))}
+    by_cluster: dict[str, list[RawGap]] = {}
+    for gap in state.gaps:
+        by_cluster.setdefault(gap.get("cluster", ""), []).append(gap)
+    if explained := silent & by_cluster.keys():
+        yield skipped(f"It has a gap until these clusters send heartbeats again: {some_names(explained)}.")
+    for name in sorted(by_cluster.keys() - silent):
+        yield _ongoing_gap(name, by_cluster[name])
+
+
+def _ongoing_gap(cluster: str, gaps: Sequence[RawGap]) -> Finding:
+    affected = [gap.get("affectedNamespaces", ()) for gap in gaps]
+    where = some_names({name for names in affected for name in names}) if all(affected) else "any namespace"
+    problem = (
+        f"The meter in the cluster {cluster} hasn't kept its claims up to date since {gaps[0]['startTime']}, "
+        f"so the usage and the bill may be wrong for {where}."
+    )
+    remedy = (
+        "That meter's log says why. If a policy or webhook on the hub blocks QuotaClaims, exempt them from it.\n"
+        "Afterwards, see docs/tasks/correct-bill.md."
+    )
+    is_shoot = "namespace" in gaps[0]
+    return (warning if is_shoot else error)("OngoingGap", problem, remedy)
 
 
 def _name(cluster: Object) -> str:

@@ -53,6 +53,7 @@ CHECKS: Final[Mapping[str, _Check]] = {
     "Jobs": serving_checks.check_jobs,
     "Spreading": node_checks.check_spreading,
     "Meters": _with_api(setting_checks.check_meters),
+    "Bill": _with_api(cluster_checks.check_gaps),
     "Excluded namespaces": _with_api(setting_checks.check_exclusions),
     "Network access": setting_checks.check_clients,
     "Dependencies": setting_checks.check_dependencies,

@@ -4,12 +4,13 @@ import asyncio
 from collections import Counter
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from http import HTTPStatus
 from typing import Final
 from uuid import uuid4
 
 from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.wire.bill import RawGap
 from apis.group import GARDEN_V1BETA1, GROUP, VERSION
 from apis.meta.clock import utc_now
 from apis.meta.unstructured import at, dict_at, list_at, text_at
@@ -65,6 +66,7 @@ class ClusterState:
     * `api_error` is set if the Meters and quotas couldn't be read, and gives the reason.
       `is_credential_refused` says whether kube-apiserver refuses the servers' own credential.
     * `claims_by_cluster` counts the meters' claims, unless listing them has failed with `claims_error`.
+    * `gaps` are the bill's ongoing gaps, unless reading the bill has failed with `bill_error`.
     * `hub` is only set in a member. `hub_faults` then maps the reason of each problem that the meter's pods have with
       the hub to a message. It is None if no pod answered.
     * `webhooks` are the meter's webhooks, and `other_webhooks` are all the others. `probe_error` says why a dry run
@@ -98,6 +100,8 @@ class ClusterState:
     cluster_uid: str = ""
     claims_by_cluster: Mapping[str, int] = field(default_factory=dict)
     claims_error: str = ""
+    gaps: Sequence[RawGap] = ()
+    bill_error: str = ""
     hub: HubInfo | None = None
     hub_faults: Mapping[str, str] | None = None
     webhook_configuration: Object | None = None
@@ -177,7 +181,7 @@ async def read_state(client: KubeClient) -> ClusterState:
     )
     if api_service is None and (hub := await find_hub(client)):
         state = replace(state, hub=hub, namespace=hub.meter_namespace)
-    of_api = (_with_hub_faults,) if state.hub else (_with_api, _with_credential, _with_claims, _with_health)
+    of_api = (_with_hub_faults,) if state.hub else (_with_api, _with_credential, _with_claims, _with_gaps, _with_health)
     for extend in (_with_own_namespace, *of_api, _with_probe, _with_kueue, _with_retries):
         state = await extend(client, state)
     return state
@@ -253,6 +257,18 @@ async def _with_claims(client: KubeClient, state: ClusterState) -> ClusterState:
 def _metering_cluster(claim: Object) -> str:
     is_metered = METER_FINALIZER in list_at(claim, "metadata", "finalizers")
     return text_at(claim, "spec", "objectRef", "cluster") if is_metered else ""
+
+
+async def _with_gaps(client: KubeClient, state: ClusterState) -> ClusterState:
+    if not state.has_api:
+        return state
+    # A short bill is cheap. It begins yesterday, because this machine's clock may be ahead of the server's.
+    query = {"from": (state.now - timedelta(days=1)).date().isoformat(), "limit": "1"}
+    try:
+        bills = (await client.request("GET", f"/apis/{GARDEN_V1BETA1}/bills", query=query)).body["items"]
+    except KubeError as error:
+        return replace(state, bill_error=error.message.strip())
+    return replace(state, gaps=[gap for bill in bills for gap in list_at(bill, "gaps") if "endTime" not in gap])
 
 
 async def _with_own_namespace(client: KubeClient, state: ClusterState) -> ClusterState:

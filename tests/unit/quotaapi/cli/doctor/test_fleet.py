@@ -1,5 +1,7 @@
 """`quotaapi doctor` finds the problems of a fleet, on the hub and in a member."""
 
+from dataclasses import replace
+
 import pytest
 
 from apis.garden.v1beta1.metering.meter_status import NO_HEARTBEAT
@@ -9,7 +11,7 @@ from quotaapi.console.client.hub import HubInfo
 from quotaapi.meter.cluster import hub
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
 from tests.helpers.objects.builders import a_metered_cluster, an_entry
-from tests.helpers.objects.doctor_states import CRASHED, SOUND, WORKLOADS, pod, problems
+from tests.helpers.objects.doctor_states import CRASHED, SOUND, WORKLOADS, pod, problems, run_doctor
 
 MEMBER: Object = {
     "hub": HubInfo("https://hub.example.com", "east", "quotaapi"),
@@ -28,6 +30,7 @@ WITHOUT_METER: Object = {
 }
 WEST = a_metered_cluster("west", an_entry())
 MISMATCH = {"type": "NamespacesMatch", "status": "False", "reason": "Mismatch", "message": "shop is missing"}
+GAP = {"cluster": "west", "startTime": "2026-01-01T00:00:00Z"}
 NAMED: Object = {
     "webhook_configuration": {
         **(SOUND.webhook_configuration or {}),
@@ -56,6 +59,8 @@ NAMED: Object = {
         (WITHOUT_METER | {"clusters": [WEST], "claims_by_cluster": {"west": 3}}, []),
         (WITHOUT_METER | {"clusters": []}, ["NoClusters"]),
         ({"clusters": [a_metered_cluster("west", an_entry(NO_HEARTBEAT))]}, ["ClusterSilent"]),
+        ({"clusters": [a_metered_cluster("west", an_entry(NO_HEARTBEAT))], "gaps": [GAP]}, ["ClusterSilent"]),
+        ({"clusters": [WEST], "gaps": [GAP, GAP | {"affectedNamespaces": ["shop"]}]}, ["OngoingGap"]),
         ({"clusters": [a_metered_cluster("west")]}, ["NoMeterReports"]),
         ({"clusters": [WEST | {"status": WEST["status"] | {"conditions": [MISMATCH]}}]}, ["Mismatch"]),
         ({"member_accounts": {"quotaapi-member-east": "east"}}, []),
@@ -67,3 +72,16 @@ NAMED: Object = {
 )
 def test_each_problem_of_a_fleet_is_found_on_its_side(change: Object, reasons: list[str]) -> None:
     assert [finding.reason for finding in problems(change)] == reasons
+
+
+@pytest.mark.parametrize(
+    ("change", "code"),
+    [
+        ({"clusters": [WEST | {"status": WEST["status"] | {"conditions": [MISMATCH]}}]}, 1),
+        ({"member_accounts": {"quotaapi-member-late": "late"}}, 1),
+        ({"gaps": [GAP]}, 1),
+        ({"gaps": [GAP | {"namespace": "garden-dev"}]}, 0),
+    ],
+)
+def test_a_members_trouble_fails_the_command_but_a_shoots_does_not(change: Object, code: int) -> None:
+    assert run_doctor(replace(SOUND, **change)) == code

@@ -132,7 +132,7 @@ async def test_a_dead_meter_is_unknown_until_it_is_back_and_leaves_a_gap(world: 
         assert await ready_and_enforced(world) == UNKNOWN
         assert await gaps(world) == [a_gap(0)]
     assert mentions((await world.usage())["warnings"][0], "east", format_rfc3339(START))
-    (metric,) = HeartbeatCollector(world.registry.reader, lambda: world.now).collect()
+    metric, _ = HeartbeatCollector(world.registry.reader, lambda: world.now).collect()
     assert [sample.value for sample in metric.samples] == [405]
 
     await beat(world)
@@ -355,6 +355,8 @@ async def test_a_delay_is_only_on_the_reports_of_its_namespaces(world: World, is
         for scope in ({"within": "shop"}, {"quota": "platform/sales"}):
             assert await gaps(world, **scope) == [a_gap_in(["shop"], 0, end)]
         assert await gaps(world, within="bystander") == []
+        _, delay = HeartbeatCollector(world.registry.reader, lambda: world.now).collect()
+        assert [sample.value for sample in delay.samples] == [0 if end else 120]
         await beat(world)
 
 
