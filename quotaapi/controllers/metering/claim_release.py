@@ -27,13 +27,12 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
-from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, OWNER_INDEX, Owner
+from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, Owner, has_other_finalizers
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, RETIREMENT_FINALIZER, is_retiring
 from apis.garden.v1beta1.register import METER, QUOTA_CLAIM, SHOOT
 from apis.meta import metrics
 from apis.meta.storage.record import Record
-from apis.meta.unstructured import at, list_at
-from apis.meta.values import Object
+from apis.meta.unstructured import at
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 from quotaapi.controllers.runtime.context import ControllerContext, controller_user
 from quotaapi.controllers.runtime.controller import Controller, Watch, for_each, indexed, object_controller
@@ -122,13 +121,17 @@ async def _retire(context: ControllerContext, record: Record) -> Again:
 
 
 async def _retire_claim(context: ControllerContext, record: Record) -> None:
-    """Releases a claim. If another finalizer will keep it, stops its spending, and leaves it for the next round."""
+    """Releases a claim. If another finalizer will keep a cluster's claim, empties it first, with one write per round.
+
+    Each write has the claim's resourceVersion, so it fails if the claim has changed since it was read.
+    """
     claim = record.object()
-    if at(claim, "status", "running") and set(list_at(claim, "metadata", "finalizers")) - {METER_FINALIZER}:
-        await context.patch(USER, record.key, _stopped, "status")
+    must_be_empty = at(claim, "spec", "objectRef", "cluster") and has_other_finalizers(claim)
+    if must_be_empty and (at(claim, "status", "running") or at(claim, "status", "observed")):
+        status = {**claim["status"], "running": {}, "observed": {}}
+        await context.patch(USER, record.key, lambda _newest: {**claim, "status": status}, "status")
+    elif must_be_empty and at(claim, "spec", "metrics"):
+        spec = {**claim["spec"], "metrics": {}}
+        await context.patch(USER, record.key, lambda _newest: {**claim, "spec": spec})
     else:
         await _release(context, record)
-
-
-def _stopped(claim: Object) -> Object:
-    return {**claim, "status": {**claim["status"], "running": {}}}

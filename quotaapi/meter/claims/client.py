@@ -202,12 +202,12 @@ class ClaimStore:
         """
         path = self._path(key, claim.namespace)
         version = claim.resource_version
-        # With another finalizer the claim will remain, so stop its spending and reservations.
+        # With another finalizer the claim will remain, so empty it first.
         if set(claim.finalizers) - {METER_FINALIZER}:
             metadata = {"resourceVersion": version, "annotations": {RESERVATIONS: None}}
-            response = await self._patch(path, {"metadata": metadata})
+            response = await self._patch(path, {"metadata": metadata, "spec": {"metrics": None}})
             version = text_at(response.body, "metadata", "resourceVersion")
-            stopped = replace(claim.state, running={})
+            stopped = replace(claim.state, observed={}, running={})
             version = await self._write_status(path, version, claim.state, stopped)
         options = {"preconditions": {"resourceVersion": version}}
         await self._send("DELETE", path, options, query=RELEASE_FINALIZER)

@@ -3,9 +3,9 @@
 import asyncio
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, has_other_finalizers
 from apis.garden.v1beta1.metering.meteredcluster import shoot_of_cluster
 from apis.meta.types.selectors import escape_field_value
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
@@ -21,8 +21,13 @@ STILL_RUNNING: Final = "a meter is still running for this cluster: stop it, then
 _WORKERS: Final = 16
 _PASSES: Final = 3
 
-_Listed = tuple[str, str]
-"""The path and the resourceVersion of a claim."""
+
+class _Listed(NamedTuple):
+    """A claim to release. `will_remain` is true if another finalizer keeps it afterwards."""
+
+    path: str
+    resource_version: str
+    will_remain: bool
 
 
 async def installed_for(client: KubeClient, path: str) -> str | None:
@@ -88,12 +93,26 @@ def _if_metered(claim: Mapping[str, Any]) -> _Listed | None:
     metadata = claim["metadata"]
     if METER_FINALIZER not in metadata.get("finalizers", ()):
         return None
-    return f"{CLAIMS.path(metadata['namespace'])}/{metadata['name']}", metadata["resourceVersion"]
+    path = f"{CLAIMS.path(metadata['namespace'])}/{metadata['name']}"
+    return _Listed(path, metadata["resourceVersion"], has_other_finalizers(claim))
 
 
 async def _release(server: KubeClient, claims: Iterator[_Listed]) -> None:
     """Deletes claims and removes their finalizer. A claim that has changed is left for the next pass."""
-    for path, version in claims:
+    for claim in claims:
         with suppress(NotFound, Conflict):
+            version = await _empty(server, claim) if claim.will_remain else claim.resource_version
             options = {"preconditions": {"resourceVersion": version}}
-            await server.request("DELETE", path, options, query=RELEASE_FINALIZER)
+            await server.request("DELETE", claim.path, options, query=RELEASE_FINALIZER)
+
+
+async def _empty(server: KubeClient, claim: _Listed) -> str:
+    """Ends a claim's charge and its spending, and returns its new resourceVersion."""
+    version = claim.resource_version
+    # Each of the two requests ignores the part that the other one writes.
+    empty = {"spec": {"metrics": None}, "status": {"observed": None, "running": None}}
+    for path in (f"{claim.path}/status", claim.path):
+        patch = {"metadata": {"resourceVersion": version}, **empty}
+        response = await server.request("PATCH", path, patch, content_type=MERGE_PATCH)
+        version = response.body["metadata"]["resourceVersion"]
+    return version

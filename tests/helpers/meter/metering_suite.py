@@ -146,6 +146,7 @@ class TestMetering:
         await set_finalizers(*claim["metadata"]["finalizers"], "example.com/stay")
         await metered.delete_pod("web", team)
         await until(is_terminating)
+        assert await metered.used(team) == {"pods": "0"}
 
         refused = await metered.create_pod("web", team)
         await set_finalizers()

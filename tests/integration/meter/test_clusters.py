@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.metering.meter_status import is_ready
 from quotaapi import __version__
 from tests.helpers.clients.api import Answer, Object
@@ -125,6 +126,33 @@ async def test_only_the_owner_of_a_name_releases_its_claims_by_uninstalling(mete
         assert (done.returncode, await metered.used(team)) == (code, {"pods": pods}), done.stderr
 
     assert await status_of(metered) == {"clusterUID": own, "conditions": []}
+
+
+@pytest.mark.usefixtures("verified")
+@pytest.mark.parametrize("ending", ["retire", "uninstall"])
+async def test_a_claim_that_a_finalizer_keeps_stops_counting(metered: MeteredCluster, ending: str) -> None:
+    team = await metered.namespace({"pods": "2"})
+    await metered.create_pod("first", team)
+    meter = await metered.start_meter()
+    await metered.enforce()
+    await metered.create_pod("second", team)
+    await metered.until_used(team, {"pods": "2"})
+    meter.kill9()
+
+    async def set_finalizers(*finalizers: str) -> None:
+        for claim in await metered.api.items("QuotaClaim", team):
+            patch = {"metadata": {"finalizers": finalizers}}
+            assert (await metered.api.patch("QuotaClaim", team, claim["metadata"]["name"], patch)).status == 200
+
+    await set_finalizers(METER_FINALIZER, "example.com/stay")
+    if ending == "retire":
+        await metered.api.request("DELETE", CLUSTER)
+    else:
+        assert (await asyncio.to_thread(run_meter, "--uninstall", *meter.arguments)).returncode == 0
+
+    await metered.until_used(team, {"pods": "0"})
+    assert len(await metered.api.items("QuotaClaim", team)) == 2
+    await set_finalizers()
 
 
 async def test_a_meter_ends_if_its_cluster_returns_as_a_shoot(metered: MeteredCluster) -> None:

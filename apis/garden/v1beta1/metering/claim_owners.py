@@ -77,6 +77,11 @@ def is_metered(claim: Object | None) -> bool:
     return METER_FINALIZER in list_at(claim, "metadata", "finalizers")
 
 
+def has_other_finalizers(claim: object) -> bool:
+    """Reports whether a claim would remain after it is released, and so would keep its charge."""
+    return any(name != METER_FINALIZER for name in list_at(claim, "metadata", "finalizers"))
+
+
 def space_of(claim: Object) -> str:
     """Returns the part of the server's memory that a meter's claim counts towards, or "" for any other claim.
 
@@ -114,9 +119,9 @@ def owner_index(claim: Object) -> tuple[str, ...]:
 
 
 def cluster_index(claim: Object) -> tuple[str, ...]:
-    """Returns a claim's value in `CLUSTER_INDEX`, unless it has no cluster, or is released and spends nothing."""
+    """Returns a claim's value in `CLUSTER_INDEX`, unless it has no cluster, or is released and empty."""
     cluster = text_at(claim, "spec", "objectRef", "cluster")
-    has_ended = _is_released(claim) and not at(claim, "status", "running")
+    has_ended = _is_released(claim) and not (at(claim, "status", "running") or at(claim, "status", "charged"))
     return (f"{own_namespace(claim)}/{cluster}",) if cluster and not has_ended else ()
 
 

@@ -126,8 +126,12 @@ async def test_the_finalizers_of_others_stay(garden: Garden, counted) -> None:
     assert counted("quotaapi_claims_released_total") == 1
 
 
-async def test_a_claim_stays_if_a_new_meter_raises_it_during_the_release(garden: Garden) -> None:
-    await garden.create(a_metered_claim())
+@pytest.mark.parametrize("finalizers", [[], ["example.com/billing"]])
+async def test_a_claim_stays_if_a_new_meter_raises_it_during_the_release(garden: Garden, finalizers) -> None:
+    claim = a_metered_claim()
+    claim["metadata"]["finalizers"] += finalizers
+    claim["spec"]["metrics"] = {"count/pods": "1"}
+    await garden.create(claim)
     writes: list[object] = []
 
     async def run_write(write: Coroutine[Any, Any, Any]) -> Any:
@@ -140,6 +144,8 @@ async def test_a_claim_stays_if_a_new_meter_raises_it_during_the_release(garden:
     await garden.claims_after_round(run_write)
 
     assert set(await garden.claims_after_round()) == {"claim"}
+    stored = await garden.served["quotaclaims"].get("garden-dev", "claim")
+    assert stored.object()["status"]["charged"] == {"pods": "1"}
 
 
 def _raised(claim: Object) -> Object:
@@ -163,26 +169,30 @@ async def test_only_the_deletion_of_a_cluster_releases_its_claims(garden: Garden
     assert len(garden.reader.cached(resource_prefix("meteredclusters")) or ()) == 1
 
 
+@pytest.mark.parametrize("running", [{}, {"pods": "1"}])
 @pytest.mark.parametrize(
     ("controller", "is_released"), [(cluster_retirement, False), (cluster_retirement, True), (claim_release, False)]
 )
-async def test_a_finalizer_does_not_keep_an_orphaned_claim_spending(garden: Garden, controller, is_released) -> None:
+async def test_a_finalizer_does_not_keep_an_orphaned_claim_counting(
+    garden: Garden, controller, is_released, running
+) -> None:
     def started(claim: Object) -> Object:
-        return {**claim, "status": {**claim["status"], "running": {"pods": "1"}}}
+        return {**claim, "status": {**claim["status"], "running": running, "observed": {"pods": "2"}}}
 
     claims = garden.served["quotaclaims"]
-    claim = a_metered_claim()
+    claim = _raised(a_metered_claim())
     claim["metadata"]["finalizers"].append("example.com/billing")
     await garden.create(claim)
     await claims.patch(USER, "garden-dev", "claim", started, WriteOptions(), subresource="status")
     if is_released:
         await claims.delete(USER, "garden-dev", "claim", DeleteOptions(release_finalizer=True))
-    assert (await claims.get("garden-dev", "claim")).object()["status"]["running"]
+    assert (await claims.get("garden-dev", "claim")).object()["status"]["charged"] == {"pods": "2"}
     await garden.delete(await garden.create(a_metered_cluster("east")))
 
-    for _ in range(2):
+    for _ in range(3):
         await reconcile_all(controller, context_of(garden.served))
 
     left = (await claims.get("garden-dev", "claim")).object()
     assert left["metadata"]["finalizers"] == ["example.com/billing"]
     assert not left["status"].get("running")
+    assert not left["status"].get("charged")
