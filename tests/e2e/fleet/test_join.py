@@ -2,6 +2,7 @@
 
 import re
 import sys
+from base64 import b64decode
 from pathlib import Path
 
 import pytest
@@ -15,6 +16,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.fleet import Fleet
 from tests.helpers.kubernetes.people import wait_allowed
+from tests.helpers.network.pki import Authority
 from tests.helpers.objects.builders import a_core, a_meter, a_metered_claim, a_metered_cluster
 from tests.helpers.server.chart import rendered, run
 from tests.helpers.server.python_process import python
@@ -74,6 +76,33 @@ def test_old_tokens_are_revoked_only_after_the_newest_was_used(fleet: Fleet, tmp
 
     hub.wait(lambda: hub.kubectl("get", "meteredclusters/south", config=old, check=False).returncode == 1)
     hub.kubectl("get", "meteredclusters/south", config=new)
+
+
+def test_joining_warns_once_a_cluster_has_used_the_name(fleet: Fleet) -> None:
+    fleet.remove_later("again")
+    assert not mentions(fleet.run_join("again").stderr, "rebuilt")
+    used = '{"status": {"clusterUID": "1"}}'
+    fleet.hub.kubectl("patch", "meteredclusters/again", "--subresource=status", "--type=merge", "-p", used)
+
+    joined = fleet.run_join("again")
+
+    assert joined.returncode == 0
+    assert mentions(joined.stderr, "rebuilt", "quotaapi doctor")
+
+
+def test_a_member_gets_all_the_authorities_that_the_administrator_trusts(fleet: Fleet, tmp_path: Path) -> None:
+    fleet.remove_later("ahead")
+    authorities = [fleet.hub.kube.pem, Authority(tmp_path, "next-ca").pem]
+    both = tmp_path / "both.crt"
+    both.write_text("".join(authorities))
+    config = tmp_path / "config"
+    config.write_text(fleet.hub.admin.read_text().replace(str(fleet.hub.kube.path), str(both)))
+
+    joined = python.run("-m", "quotaapi", "join", "ahead", f"--kubeconfig={config}", "--output=kubeconfig")
+
+    (entry,) = yaml.safe_load(joined.stdout)["clusters"]
+    trusted = b64decode(entry["cluster"]["certificate-authority-data"]).decode()
+    assert all(pem in trusted for pem in authorities)
 
 
 def test_a_dry_run_prints_the_objects_for_git_and_joining_keeps_their_settings(fleet: Fleet) -> None:
