@@ -85,7 +85,7 @@ class Views:
         if not self._only_main:
             yield from (f"{command} {place}" for command in _COMMANDS)
             if person == ADMINISTRATOR:
-                yield from (f"show {FIRST_TEAM}", "show platform/company", "suggest -A")
+                yield from (f"show {FIRST_TEAM}", "show platform/company", "suggest")
 
     def _measure_page(self, person: Person, path: str, site: Site, browser: Browser) -> str:
         page = ""
