@@ -113,7 +113,7 @@ class Cluster:
             return KubeResponse(200, body)
         if found := self.readable.get(path.rpartition("/")[2]):
             return KubeResponse(200, found)
-        if path.endswith(("/resourcequotas", "/horizontalpodautoscalers", "/quotaclaims")):
+        if path.endswith(("/resourcequotas", "/horizontalpodautoscalers", "/quotaclaims", "/events")):
             return KubeResponse(200, {"items": []})
         if path.endswith(("/meters", "/shop")):
             raise error_of(KubeResponse(403, {}))
