@@ -10,3 +10,13 @@ spec:
   budget:
     metrics: {gpu: "500", cost: "1000"}   # 500 GPU hours and 1,000 euros
     period: Month
+---
+# One limit for all projects together.
+apiVersion: garden.sapcloud.io/v1beta1
+kind: Quota
+metadata:
+  name: total
+  namespace: garden-lab
+spec:
+  scope: secret
+  metrics: {gpu: "8"}

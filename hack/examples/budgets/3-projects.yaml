@@ -4,6 +4,7 @@ kind: CrossSecretBinding
 metadata: {name: lab, namespace: garden-vision}
 secretRef: {namespace: garden-lab, name: lab-account}
 quotas:
+- {namespace: garden-lab, name: total}
 - {namespace: garden-lab, name: research}
 ---
 apiVersion: garden.sapcloud.io/v1beta1
@@ -25,6 +26,7 @@ kind: CrossSecretBinding
 metadata: {name: lab, namespace: garden-web}
 secretRef: {namespace: garden-lab, name: lab-account}
 quotas:
+- {namespace: garden-lab, name: total}
 - {namespace: garden-lab, name: research}
 ---
 apiVersion: garden.sapcloud.io/v1beta1

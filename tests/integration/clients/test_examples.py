@@ -80,3 +80,13 @@ def test_with_all_examples_applied_no_project_can_exceed_the_total(own_server: S
         shoot["spec"]["cloud"]["secretBindingRef"] = {"kind": binding["kind"], "name": binding["metadata"]["name"]}
         status = own_server.request("POST", f"namespaces/{binding['metadata']['namespace']}/shoots", shoot).json()
         assert "garden-trial/trial-total[cpu]" in [cause.get("field") for cause in status["details"]["causes"]]
+
+
+def test_every_binding_in_the_examples_names_a_total() -> None:
+    objects = [obj for path in (ROOT / "hack/examples").rglob("*.yaml") for obj in yaml.safe_load_all(path.read_text())]
+    totals = [obj["metadata"] for obj in objects if obj["kind"] == "Quota" and obj["spec"]["scope"] == "secret"]
+    bindings = [obj for obj in objects if obj["kind"].endswith("SecretBinding")]
+
+    assert bindings
+    for binding in bindings:
+        assert any(quota in totals for quota in binding["quotas"]), binding["metadata"]
