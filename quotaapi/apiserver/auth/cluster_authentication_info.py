@@ -18,7 +18,7 @@ from quotaapi.apiserver.auth.request_header import RequestHeaders
 from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.availability import KubeApiserverHealth
-from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.errors import KubeUnavailable, Unauthorized
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
 
@@ -33,6 +33,11 @@ REREAD_SECONDS: Final = 60
 Each read also updates `KubeApiserverHealth`, so even an idle server notices when kube-apiserver is
 unreachable.
 """
+
+_CREDENTIAL_REFUSED: Final = (
+    "kube-apiserver refuses this server's credential (HTTP 401), which may have expired or been revoked: "
+    "run `quotaapi register` again, or with Helm, restart the servers' pods"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,6 +167,11 @@ class ClusterAuthenticationWatcher:
         data = self.informer.values.get(Key(NAMESPACE, NAME))
         if data is not None and data != self._data:
             self._update(data)
+        elif self._data is None and isinstance(self.informer.error, Unauthorized):
+            # Without the front proxy's CA, TLS turns kube-apiserver away, so no response can tell the users.
+            if self._unready != _CREDENTIAL_REFUSED:
+                _log.error(_CREDENTIAL_REFUSED)
+            self._unready = _CREDENTIAL_REFUSED
         elif self._data is None:
             self._unready = self.informer.fault or "it does not exist"
 

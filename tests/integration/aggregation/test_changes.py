@@ -208,6 +208,17 @@ async def test_the_front_proxy_gets_no_401_before_the_configuration_is_read(serv
     assert await accepted(server, proxy, claim)
 
 
+async def test_a_server_that_starts_with_a_refused_credential_says_so(server, cluster) -> None:
+    await asyncio.to_thread(server.stop)
+    cluster.status = 401
+    server.launch()
+
+    await until(lambda: "refuses this server's credential" in server.log())
+
+    cluster.calm()
+    await server.wait_readiness(200)
+
+
 async def test_no_allowed_names_are_all_names(server, cluster, authorities) -> None:
     proxy = authorities.proxies.client("whoever")
     cluster.set_config(requestheader_allowed_names="[]")
