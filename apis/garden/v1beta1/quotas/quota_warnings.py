@@ -40,10 +40,7 @@ def quota_warnings(new: Object, old: Object | None) -> list[str]:
 def _new_pod_count(new: Object, old: Object | None) -> Iterator[str]:
     """Yields a warning if the quota gets a limit on `count/pods`."""
     if _POD_COUNT in new["spec"]["metrics"] and _POD_COUNT not in dict_at(old, "spec", "metrics"):
-        yield (
-            f"{_METRICS}[{_POD_COUNT}]: does not count finished pods, although a ResourceQuota does; "
-            "to limit those too, use a ResourceQuota"
-        )
+        yield f"{_METRICS}[{_POD_COUNT}]: does not count finished pods, although a ResourceQuota does"
 
 
 def _changed_period(new: Object, old: Object | None) -> Iterator[str]:
