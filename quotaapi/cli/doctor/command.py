@@ -2,6 +2,7 @@
 
 import argparse
 import asyncio
+import shlex
 import sys
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -85,13 +86,14 @@ def run(arguments: Sequence[str]) -> int:
     """Runs the command, and returns its exit code."""
     parser = CommandParser("quotaapi doctor", description=_DESCRIPTION)
     add_connection_flags(parser)
+    options = parser.parse_args(arguments)
     try:
-        state = asyncio.run(_read(parser.parse_args(arguments)))
+        state = asyncio.run(_read(options))
     except (ClusterAccessError, KubeError) as error:
         hint = ". Run this command as a cluster administrator" if isinstance(error, Forbidden) else ""
         print(f"quotaapi doctor: cannot read the cluster: {error}{hint}", file=sys.stderr)
         return 2
-    return _report(state)
+    return _report(state, overrides_of(options).context)
 
 
 async def _read(options: argparse.Namespace) -> ClusterState:
@@ -102,7 +104,7 @@ async def _read(options: argparse.Namespace) -> ClusterState:
         await client.close()
 
 
-def _report(state: ClusterState) -> int:
+def _report(state: ClusterState, context: str) -> int:
     """Prints the errors, the warnings, the skipped checks and the passed checks, and returns the exit code."""
     checks = MEMBER_CHECKS if state.hub else CHECKS
     found = [(title, finding) for title, check in checks.items() for finding in check(state)]
@@ -113,6 +115,9 @@ def _report(state: ClusterState) -> int:
     for title in checks:
         if title not in dict(found):
             print(f"{'ok':8} {title}")
+    if context and any(finding.commands for _, finding in found):
+        switch = f"kubectl config use-context {shlex.quote(context)}"
+        print(f"\nThe commands above use your current context, so first run `{switch}`.")
     if hub := state.hub:
         print(f"\nThis is the member {hub.cluster}. To check its quotas and namespaces, run this against {hub.url}.")
     if not any(finding.severity is Severity.ERROR for _, finding in found):

@@ -123,12 +123,12 @@ def problems(change: Object) -> list[Finding]:
     return [finding for finding in findings if finding.severity is not Severity.SKIPPED]
 
 
-def run_doctor(found: object) -> int:
+def run_doctor(found: object, *flags: str) -> int:
     with (
         patch.object(KubeClient, "connect"),
         patch.object(command, "read_state", side_effect=[found]),
     ):
-        return main(["doctor"])
+        return main(["doctor", *flags])
 
 
 BACKUP = "quotaapi-backup"

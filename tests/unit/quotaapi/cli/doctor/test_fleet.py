@@ -85,3 +85,10 @@ def test_each_problem_of_a_fleet_is_found_on_its_side(change: Object, reasons: l
 )
 def test_a_members_trouble_fails_the_command_but_a_shoots_does_not(change: Object, code: int) -> None:
     assert run_doctor(replace(SOUND, **change)) == code
+
+
+@pytest.mark.parametrize("flags", [[], ["--context=hub"]])
+def test_commands_for_another_context_come_with_a_reminder_to_switch(flags: list[str], capsys) -> None:
+    run_doctor(replace(SOUND, member_accounts={"quotaapi-member-late": "late"}), *flags)
+
+    assert ("kubectl config use-context" in capsys.readouterr().out) == bool(flags)
