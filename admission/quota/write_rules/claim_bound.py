@@ -44,15 +44,15 @@ class ClaimCount:
         return exceeded_claim_bound(self.added, self.existing, self.maximum)
 
     def objection(self) -> str:
-        return f"{WORTH_A_RETRY} {self._describe(self.existing)}"
+        return f"{WORTH_A_RETRY} {self._describe('would have')}"
 
     def warning(self) -> str:
-        return self._describe(self.existing + self.added)
+        return self._describe("has")
 
-    def _describe(self, count: int) -> str:
+    def _describe(self, verb: str) -> str:
         return (
-            f"the namespace has {count} QuotaClaims, one for each metered object, and may have at most "
-            f"{self.maximum}: {_ADVICE}"
+            f"the namespace {verb} {self.existing + self.added} QuotaClaims, one for each metered object, "
+            f"and may have at most {self.maximum}: {_ADVICE}"
         )
 
 

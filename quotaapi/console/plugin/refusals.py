@@ -82,6 +82,11 @@ def print_refusals(view: View, refusals: Sequence[Refusal], now: datetime, names
     view.narrowed(rows, keep=1, ranked=[name for name in _RANKED if name in rows[0]])
     if view.is_terminal and any(refusal.action is Action.WARN for refusal in refusals):
         note("Warn: these requests were admitted with a warning. Deny would refuse them.")
+    if any(cause.metric and not cause.quota for refusal in refusals for cause in refusal.exceeded):
+        note(
+            "claims: the namespace reached its maximum number of pods and other metered objects. "
+            "Delete some, or ask an administrator to set a higher limit for quotaclaims."
+        )
 
 
 def _shorten_workloads(rows: Sequence[dict[str, str]], terminal_width: int) -> None:

@@ -97,7 +97,9 @@ def _exceeded_cell(row: Refusal) -> Cell:
         for cause in row.exceeded
         if cause.metric
     )
-    quotas = (cause.quota for cause in row.exceeded if cause.quota)
+    quotas = (
+        cause.quota or "Too many objects in the namespace" for cause in row.exceeded if cause.quota or cause.metric
+    )
     return Cell(", ".join(dict.fromkeys(nouns)) or "Various limits", note=", ".join(dict.fromkeys(quotas)))
 
 

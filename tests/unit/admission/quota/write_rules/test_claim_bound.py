@@ -4,8 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from admission.quota.write_rules.claim_bound import near_claim_bound
+from admission.quota.write_rules.claim_bound import ClaimCount, near_claim_bound
 from apis.meta.errors import StatusError
+from tests.helpers.facts import mentions
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
 from tests.helpers.objects.builders import a_claim, a_quota
 from tests.helpers.objects.prices import nanos
@@ -47,3 +48,7 @@ def test_a_review_of_several_claims_counts_all_of_them(replicas: int, is_refused
 
     assert claims is not None
     assert claims.is_too_high == is_refused
+
+
+def test_a_refusal_names_the_count_that_exceeds_the_bound() -> None:
+    assert mentions(ClaimCount(added=6, existing=1, maximum=5).objection(), "7", "5")

@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 from io import StringIO
 from typing import Any
 
+import pytest
 from rich.console import Console
 
 from quotaapi.console.plugin.refusals import print_refusals
@@ -24,7 +25,7 @@ COST = {
 }
 
 
-def printed(*, is_terminal: bool) -> list[str]:
+def printed(*more: dict[str, str], is_terminal: bool) -> list[str]:
     common = {
         "metadata": {"namespace": "vision-dev"},
         "date": "2026-01-01",
@@ -35,6 +36,7 @@ def printed(*, is_terminal: bool) -> list[str]:
     items: list[Any] = [
         common | GPU | {"workload": LONG_NAME, "alsoExceeded": [COST]},
         common | {"workload": "", "quotaRef": COST["quotaRef"]},
+        *(common | fields for fields in more),
     ]
     output = StringIO()
     view = View(Console(file=output, width=80, force_terminal=is_terminal))
@@ -59,3 +61,11 @@ def test_a_pipe_gets_every_name_in_full() -> None:
         "8.14,-",
     ]
     assert "leads/vision" in remainder
+
+
+def test_a_refusal_without_a_quota_is_explained(capsys: pytest.CaptureFixture[str]) -> None:
+    printed(is_terminal=False)
+    assert not capsys.readouterr().err
+
+    printed({"workload": "Job/sweep", "metric": "quotaclaims", "reason": "QuotaExceeded"}, is_terminal=False)
+    assert "quotaclaims" in capsys.readouterr().err
