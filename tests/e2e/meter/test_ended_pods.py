@@ -43,15 +43,15 @@ async def test_a_namespace_with_6000_finished_pods_admits_the_next(metering: Met
     assert len(team.claims()) == 1
 
 
-@pytest.mark.parametrize("steps", [4, pytest.param(100, marks=pytest.mark.exhaustive)])
-async def test_no_step_of_a_pipeline_is_refused(metering: Metering, api: Api, steps: int) -> None:
+@pytest.mark.exhaustive
+async def test_no_step_of_a_pipeline_is_refused(metering: Metering, api: Api) -> None:
     team = metering.team({"pods": "1"}, namespaces=2)
     home = team.namespaces[0]
     meters = metering.start(replicas=2)
     metering.enforce(team.meter())
 
     async with api.watch("Quota", home) as events:
-        for number in range(steps):
+        for number in range(100):
             namespace = team.namespaces[number // 2 % 2]
             await run_to_completion(api, f"step-{number}", namespace, STARTED)
             # After a consistent list, kube-apiserver has sent the event. A meter that answers has then read it.
