@@ -62,7 +62,7 @@ def site(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
         RealCluster(kube_bin, directory / "cluster", etcd.endpoint) as cluster,
     ):
         port = reserved_port(cluster)
-        local = {"$HOST": "localhost", "::": "127.0.0.1", "8443": str(port), "quotaapi.data": str(data)}
+        local = {"$HOST": "localhost", "::": "127.0.0.1", "8443": str(port), "cluster.data": str(data)}
         lines = example("docs/tasks/stand-alone.md", "two-commands").splitlines()
         register, serve = ([local.get(word, word) for word in line.split()] for line in lines)
         quotaapi(cluster, *register[1:])
