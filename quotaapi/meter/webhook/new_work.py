@@ -32,8 +32,7 @@ async def with_service(
     if service is None:
         return admitted
     running = inventory.context.running_services
-    # The scheduler's ResourceClaim only stands for devices that its pod has been admitted with.
-    unused = running.unused(service, {PODS} if admitted.for_pod else {PODS, *admitted.devices})
+    unused = running.unused(service, {PODS, *admitted.devices})
     if not unused:
         note = "the budget also stops running services, because its whenSpent is not Deny"
         return replace(admitted, for_service=True, budget_note=note)

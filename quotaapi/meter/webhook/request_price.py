@@ -52,6 +52,9 @@ async def price_request(
     if not increase:
         return None
     devices = inventory.pricer.device_types(priced.price)
+    if for_pod and (cover := priced.price.cover):
+        # The pod has been admitted with the devices that it is charged for, but it can ask for others too.
+        devices -= {metric for metric, nanos in cover.devices.items() if nanos}
     if PODS in increase:
         shared = inventory.shared_device_metrics(key_of(new).namespace, new)
         increase |= shared & limited

@@ -9,11 +9,12 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
+from apis.garden.v1beta1.common.metric_names import DEVICE_CLASS_RESOURCE, DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.workloads.running_services import MEMORY_SECONDS, RunningServices
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
@@ -89,7 +90,9 @@ class Shop:
         await self.scene.metered.delete_pod(pod["metadata"]["name"], self.scene.team)
         await until(lambda: (self.scene.team, pod["metadata"]["name"]) not in self.inventory().objects.values)
 
-    async def refusal(self, obj: Object, meter: str = PODS, old: Object | None = None, *, dry_run: bool = True) -> str:
+    async def refusal(
+        self, obj: Object, meter: str = PODS, old: Object | None = None, *, dry_run: bool = True, user: str = ""
+    ) -> str:
         """Returns the message with which a spent budget refuses an object, or "" if it is admitted as a service's."""
         request = {
             "uid": "review",
@@ -98,6 +101,7 @@ class Shop:
             "object": obj | {"metadata": {"uid": uuid4().hex, **obj["metadata"]}},
             "oldObject": old,
             "dryRun": dry_run,
+            "userInfo": {"username": user},
         }
         response = (await self.scene.meter.service.review({"request": request}))["response"]
         if response["allowed"]:
@@ -278,3 +282,26 @@ async def test_a_new_pod_gets_its_volumes_and_the_devices_that_its_service_had(
         assert await shop.refusal(made_for(without), meter) == ""
     assert await shop.refusal(made_for(old), meter)
     assert await shop.refusal(made_for(new) | {"metadata": {"name": "data", "namespace": scene.team}}, meter)
+
+
+@pytest.mark.parametrize(
+    ("had", "wants", "is_admitted"),
+    [("nvidia.com/gpu", "nvidia.com/gpu", True), ("memory", f"{DEVICE_CLASS_RESOURCE}gpu.nvidia.com", False)],
+)
+async def test_the_scheduler_only_gets_the_devices_that_a_pod_was_admitted_with(
+    shop, monkeypatch, had, wants, is_admitted
+) -> None:
+    monkeypatch.setitem(RESOURCES, "resourceclaims", Served("resource.k8s.io/v1", "ResourceClaim"))
+    monkeypatch.setitem(RESOURCES, "deviceclasses", Served("resource.k8s.io/v1", "DeviceClass", namespaced=False))
+    gpus = {"metadata": {"name": "gpu.nvidia.com"}, "spec": {"extendedResourceName": "nvidia.com/gpu"}}
+    await shop.scene.metered.kube.request("POST", "/apis/resource.k8s.io/v1/deviceclasses", gpus)
+    await shop.spend(RESOURCE_CLAIMS, f"gpu.nvidia.com{DEVICES_OF_CLASS}", "1")
+    await shop.run(shop.pod_with(had))
+    pod = await shop.store(shop.pod_with(wants))
+    await shop.until_cached(pod)
+    owner = owned_by("Pod", pod["metadata"]["name"], pod["metadata"]["uid"])
+    claim = {"metadata": {"name": "gpu", "namespace": shop.scene.team, **owner}, "spec": DEVICE["spec"]}
+
+    refusal = await shop.refusal(claim, RESOURCE_CLAIMS, user=SCHEDULER)
+
+    assert refusal == "" if is_admitted else mentions(refusal, "new work")
