@@ -33,6 +33,7 @@ async def price_request(
     if for_pod:
         priced = priced.covered()
     before: Usage | str | None = None
+    was = None
     resumes = False
     if old is not None:
         claim = inventory.claims.values.get(key_of(old))
@@ -51,6 +52,9 @@ async def price_request(
     increase = set(rule.excess(amounts, before if isinstance(before, dict) and not resumes else {}))
     if not increase:
         return None
+    if was and isinstance(before, str) and not resumes:
+        # The cached claim may be outdated, so the amounts are reserved even if none of them seems to be new.
+        increase = set(rule.excess(amounts, await _last_charge(inventory, key_of(new), was)))
     devices = inventory.pricer.device_types(priced.price)
     if for_pod and (cover := priced.price.cover):
         # The pod has been admitted with the devices that it is charged for, but it can ask for others too.
