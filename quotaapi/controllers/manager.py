@@ -64,7 +64,7 @@ async def start_serving(server: QuotaServer) -> None:
     if (cluster := server.generic.serving.delegated) is not None:
         await cluster.clock.compared.wait()
     backdating = _backdating(server)
-    if await backdating.is_needed():
+    if await backdating.is_needed() and not await _is_etcd_full(server):
         # The workloads' spending must be loaded first, or it would end at its last checkpoint.
         lead = partial(backdating.lead, server.workloads.catch_up)
         async with asyncio.TaskGroup() as tasks:
@@ -106,6 +106,12 @@ def _elector(server: QuotaServer) -> LeaderElector:
 
 def _backdating(server: QuotaServer) -> Backdating:
     return Backdating(partial(_context, server), server.startup.set_back)
+
+
+async def _is_etcd_full(server: QuotaServer) -> bool:
+    alarm = server.generic.storage.store.space_alarm
+    await alarm.check()
+    return alarm.full
 
 
 def _has_etcd_trouble(server: QuotaServer) -> bool:

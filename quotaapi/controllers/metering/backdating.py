@@ -21,6 +21,7 @@ for a minute can simply begin to serve, whatever the others are doing.
 
 **An import is never backdated,** because its servers may have run for long after the export. The import says so in
 `SERVED`. A restored snapshot can't, and neither can a server whose etcd is full, so those can look like a night.
+If etcd is still full, a server starts without backdating: that explains the silence, and no leader can be elected.
 """
 
 import asyncio

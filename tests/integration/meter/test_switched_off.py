@@ -17,7 +17,7 @@ from apis.meta.values import Object
 from quotaapi.__main__ import main
 from quotaapi.kube.api_client import KubeClient
 from tests.helpers.clients.api import Api
-from tests.helpers.etcd.filling import expire_leases
+from tests.helpers.etcd.filling import call, expire_leases
 from tests.helpers.etcd.inspection import assert_exact
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.facts import mentions
@@ -244,6 +244,22 @@ async def test_neither_an_outage_of_etcd_nor_a_rolling_restart_is_a_night(
         scene.set_time(122)
         await scene.until_pods_are("Unknown")
         assert await scene.billed_minutes() == (122, 122)
+
+
+async def test_a_server_does_not_wait_while_etcd_is_full(scene: Scene, own_etcd_url: str) -> None:
+    await asyncio.to_thread(scene.server.stop)
+    (member,) = (await call(own_etcd_url, "cluster/member/list", {}))["members"]
+    alarm = {"memberID": member["ID"], "alarm": "NOSPACE"}
+    await call(own_etcd_url, "maintenance/alarm", {"action": "ACTIVATE", **alarm})
+    scene.set_time(120)
+
+    try:
+        await asyncio.to_thread(scene.server.start)
+    finally:
+        await call(own_etcd_url, "maintenance/alarm", {"action": "DEACTIVATE", **alarm})
+
+    assert "silent clusters" not in scene.server.log()
+    assert await scene.billed_minutes() == (120, 120)
 
 
 async def test_an_import_is_not_a_night(scene: Scene, tmp_path: Path, own_etcd_url: str) -> None:
