@@ -55,14 +55,11 @@ async def price_request(
     if was and isinstance(before, str) and not resumes:
         # The cached claim may be outdated, so the amounts are reserved even if none of them seems to be new.
         increase = set(rule.excess(amounts, await _last_charge(inventory, key_of(new), was)))
-    devices = inventory.pricer.device_types(priced.price)
-    if for_pod and (cover := priced.price.cover):
-        # The pod has been admitted with the devices that it is charged for, but it can ask for others too.
-        devices -= {metric for metric, nanos in cover.devices.items() if nanos}
-    if PODS in increase:
-        shared = inventory.shared_device_metrics(key_of(new).namespace, new)
-        increase |= shared & limited
-        devices |= {metric for metric in shared if metric.endswith(DEVICES_OF_CLASS)}
+    if resumes and priced.problem:
+        increase |= inventory.pricer.unknown_metrics(amounts) & limited
+    shared = inventory.shared_device_metrics(key_of(new).namespace, new) if PODS in increase else set()
+    increase |= shared & limited
+    devices = _devices(inventory, priced, shared, is_for_pod=bool(for_pod))
     base = version_of(old) if old else rule.Version(version_of(new).uid, "")
     return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase), for_pod, devices=devices)
 
@@ -82,6 +79,15 @@ async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
     if isinstance(amounts, str) or not amounts:
         return []
     return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
+
+
+def _devices(inventory: Inventory, priced: PricedObject, shared: set[str], *, is_for_pod: bool) -> frozenset[str]:
+    """Returns the types of device that a request asks for. `shared` has the metrics of a pod's existing claims."""
+    devices = inventory.pricer.device_types(priced.price)
+    if is_for_pod and (cover := priced.price.cover):
+        # The pod has been admitted with the devices that it is charged for, but it can ask for others too.
+        devices -= {metric for metric, nanos in cover.devices.items() if nanos}
+    return devices | {metric for metric in shared if metric.endswith(DEVICES_OF_CLASS)}
 
 
 async def _last_charge(inventory: Inventory, key: Key, priced: PricedObject) -> Usage:

@@ -15,27 +15,43 @@ def charges(**cpus: int) -> Object:
     return {"charges": [{"metrics": f"{{'{CPU}': {cpus}[object.type]}}"}]}
 
 
-async def test_an_object_can_move_to_a_smaller_type_but_not_to_a_larger_one(scene: Scene) -> None:
+async def metered_secret(scene: Scene, spec: Object, **fields: object) -> Object:
+    """Adds a Meter with this spec, and returns a stored Secret of the type `old` once it has a claim."""
     service = scene.meter.service
     await scene.change_quota(budget={"whenSpent": "Deny"})
     meter = a_meter("secrets")
-    meter["spec"] |= charges(old=2)
+    meter["spec"] |= spec
     await scene.api.have(meter)
-    path = f"/api/v1/namespaces/{scene.team}/secrets"
-    stored = (await scene.metered.kube.request("POST", path, {"metadata": {"name": "dev"}, "type": "old"})).body
+    secret = {"metadata": {"name": "dev"}, "type": "old", **fields}
+    answer = await scene.metered.kube.request("POST", f"/api/v1/namespaces/{scene.team}/secrets", secret)
     await until(lambda: "secrets" in service.inventories and service.inventories["secrets"].claims.values)
+    return dict(answer.body)
+
+
+async def review_update(scene: Scene, stored: Object, **fields: object) -> Object:
+    request = {
+        "uid": "review",
+        "operation": "UPDATE",
+        "resource": {"version": "v1", "resource": "secrets"},
+        "object": stored | fields,
+        "oldObject": stored,
+    }
+    return dict((await scene.meter.service.review({"request": request}))["response"])
+
+
+async def test_an_object_can_move_to_a_smaller_type_but_not_to_a_larger_one(scene: Scene) -> None:
+    service = scene.meter.service
+    stored = await metered_secret(scene, charges(old=2))
     await scene.api.request("PATCH", "meters/secrets", {"spec": charges(small=1, large=3)}, headers=MERGE)
     await until(lambda: any(found.problem for found in service.inventories["secrets"].objects.values.values()))
 
-    async def move_to(new_type: str) -> Object:
-        request = {
-            "uid": "review",
-            "operation": "UPDATE",
-            "resource": {"version": "v1", "resource": "secrets"},
-            "object": {**stored, "type": new_type},
-            "oldObject": stored,
-        }
-        return dict((await service.review({"request": request}))["response"])
+    assert mentions((await review_update(scene, stored, type="large"))["status"]["message"], "budget", CPU)
+    assert (await review_update(scene, stored, type="small"))["allowed"]
 
-    assert mentions((await move_to("large"))["status"]["message"], "budget", CPU)
-    assert (await move_to("small"))["allowed"]
+
+async def test_an_object_that_has_never_been_priced_cannot_resume(scene: Scene) -> None:
+    stored = await metered_secret(scene, charges(small=1) | {"pausedIf": "object.paused"}, paused=True)
+
+    assert mentions((await review_update(scene, stored, paused=False))["status"]["message"], "budget", CPU)
+    await scene.change_quota(budget=None)
+    assert (await review_update(scene, stored, paused=False))["allowed"]
