@@ -99,8 +99,8 @@ _READY = metrics.sampled(
 )
 _ENFORCED = metrics.sampled(
     "quotaapi_quota_enforced",
-    "1 if the quota's `Enforced` condition is True, otherwise 0. Quotas without a selector, "
-    "without limits or with `action: Warn` are omitted.",
+    "1 if the quota's `Enforced` condition is True, otherwise 0. Quotas without limits or with `action: Warn` "
+    "are omitted, and so are those without a selector, unless the condition is False.",
     ("quota_namespace", "quota"),
 )
 _OMITTING = metrics.sampled(
@@ -196,11 +196,13 @@ def _families(
         ratios[quota] = obj["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT) / 100
         if "budget" in obj["spec"] and (bounds := period_of(obj, "spec").bounds(now)):
             periods[quota] = (bounds[1] - bounds[0]).total_seconds()
-        if selector_of(obj) is not None:
+        has_selector = selector_of(obj) is not None
+        if has_selector:
             ready[quota] = int((ready_condition(obj) or {}).get("status") == "True")
-            condition = enforced_condition(obj) or {}
-            if condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:
-                enforced[quota] = int(condition.get("status") == "True")
+        condition = enforced_condition(obj) or {}
+        is_reported = has_selector or condition.get("status") == "False"
+        if is_reported and condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:
+            enforced[quota] = int(condition.get("status") == "True")
         if obj["spec"].get("scope") == Scope.PROJECT:
             per_namespace.append(record)
         else:

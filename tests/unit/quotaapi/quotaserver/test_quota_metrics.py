@@ -126,7 +126,7 @@ def test_bindings_that_omit_the_quota_of_their_account_are_counted(bound, omitti
     assert found.get((name, "garden-trial", "total"), 0) == omitting
 
 
-def test_only_quotas_with_a_selector_report_whether_they_are_ready_and_enforced() -> None:
+def test_quotas_report_whether_they_are_ready_and_enforced() -> None:
     def selecting(name: str, ready: str, enforced: str) -> Object:
         made = a_quota(name=name, scope="shared")
         made["spec"]["namespaceSelector"] = {}
@@ -135,12 +135,13 @@ def test_only_quotas_with_a_selector_report_whether_they_are_ready_and_enforced(
         return {**made, "status": status}
 
     states = ("applied", "True", "True"), ("new", "False", "Unknown"), ("free", "True", "False")
-    found = scrape(Cached(*(selecting(*state) for state in states), quota("bound")))
+    misnamed = quota("misnamed") | {"status": {"conditions": [{"type": "Enforced", "status": "False"}]}}
+    found = scrape(Cached(*(selecting(*state) for state in states), quota("bound"), misnamed))
 
     ready = {key[2]: found[key] for key in found if key[0] == "quotaapi_quota_ready"}
     enforced = {key[2]: found[key] for key in found if key[0] == "quotaapi_quota_enforced"}
     assert ready == {"applied": 1, "new": 0, "free": 1}
-    assert enforced == {"applied": 1, "new": 0, "free": 0}
+    assert enforced == {"applied": 1, "new": 0, "free": 0, "misnamed": 0}
     assert found["quotaapi_quota_used", "garden-trial", "applied", "", "pods"] == 3
 
 
