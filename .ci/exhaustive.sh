@@ -1,7 +1,7 @@
 # shellcheck shell=bash disable=SC2154
 # Implements .ci/run --exhaustive: runs the parts that the arguments name, or else all of them, and exits.
 # Each part takes less than an hour on two cores, and each test with the mark `exhaustive` is in exactly one.
-parts=(properties servers meter clusters)
+parts=(slow properties servers meter clusters)
 if $with_node; then
     parts+=(node workers)
 fi
@@ -27,6 +27,7 @@ tests() { PATH="$PWD/.venv/bin:$PATH" python -m pytest --quiet "$@"; }
 without_cluster() { tests --hypothesis-profile=exhaustive -m "(exhaustive or hypothesis) and not e2e and not node" "$@"; }
 with_cluster() { KUBE_BIN=$kube PATH="$kube:$PATH" tests -m exhaustive "$@"; }
 
+part_slow() { tests --numprocesses 4 --dist loadfile -m "slow and not e2e and not node and not exhaustive" tests; }
 part_properties() { without_cluster tests/unit tests/property; }
 part_servers() { without_cluster tests --ignore=tests/{unit,property}; }
 part_meter() { with_cluster tests/e2e/meter; }

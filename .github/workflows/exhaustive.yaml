@@ -16,7 +16,7 @@ jobs:
       fail-fast: false
       matrix:
         # The other parts need cgroup v1, which GitHub's runners don't have. RELEASING.md says when to run them.
-        part: [properties, servers, meter, clusters]
+        part: [slow, properties, servers, meter, clusters]
     runs-on: ubuntu-latest
     # test.yaml explains these settings.
     container:

@@ -27,6 +27,7 @@ jobs:
     - uses: mamba-org/setup-micromamba@v2
     # The tests on a real node need cgroup v1, which GitHub's runners don't have. RELEASING.md says when to run them.
     - run: .ci/run --without-node
+    - run: .ci/run --without-node --exhaustive slow
 
   image:
     runs-on: ubuntu-latest
