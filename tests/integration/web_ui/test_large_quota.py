@@ -88,11 +88,11 @@ def updates(site: Installation, path: str, user: str = ADMIN) -> Iterator[str]:
 
 def test_a_live_page_is_computed_once_and_only_its_own_user_gets_it(site) -> None:
     fetch("GET", f"{site.url}/bill?by=namespace", ADMIN)
-    assert "team-102" not in next(updates(site, "/bill?by=namespace", site.user("view@nowhere")))
+    assert "team-0" not in next(updates(site, "/bill?by=namespace", site.user("view@nowhere")))
 
     fetch("GET", f"{site.url}/bill?by=namespace", ADMIN)
     with forwarded(site) as requests:
-        assert "team-102" in next(updates(site, "/bill?by=namespace"))
+        assert "team-0" in next(updates(site, "/bill?by=namespace"))
 
     assert "bills" not in {URL(request).name for request in requests}
 
