@@ -81,6 +81,8 @@ async def test_a_cluster_that_cannot_answer_is_a_503(server, cluster, user, quot
 
     code, body = await server.ask(quotas, pair=user)
 
+    causes = [cause["reason"] for cause in body["details"].pop("causes", ())]
+    assert causes == (["CredentialRefused"] if status == 401 else [])
     assert (code, body["reason"], body["details"]) == (
         503,
         "ServiceUnavailable",
