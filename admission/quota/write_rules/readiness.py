@@ -99,12 +99,14 @@ def set_conditions(
     status = quota.get("status") or {}
     quota["status"] = status
     replaced = (READY, ENFORCED) if ready else (ENFORCED,)
-    status["conditions"] = [other for other in status.get("conditions") or () if other.get("type") not in replaced]
+    # `stored` can be the same object as `quota`, so its conditions must stay until they have been read.
+    conditions = [other for other in status.get("conditions") or () if other.get("type") not in replaced]
     if ready:
-        status["conditions"].append(condition(READY, ready_condition(stored), ready))
+        conditions.append(condition(READY, ready_condition(stored), ready))
         status["observedGeneration"] = generation
     if enforced:
-        status["conditions"].append(condition(ENFORCED, enforced_condition(stored), enforced))
+        conditions.append(condition(ENFORCED, enforced_condition(stored), enforced))
+    status["conditions"] = conditions
 
 
 class ReadinessChange:
