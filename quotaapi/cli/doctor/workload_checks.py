@@ -1,4 +1,6 @@
-"""Names the teams' workloads that lack pods because quotaapi has refused them.
+"""Names the teams' workloads that lack pods after a refusal.
+
+If a pod would be admitted now, the earlier refusal may also have come from another admission check.
 
 These findings are warnings. The installation works, and any tenant can cause one.
 """
