@@ -108,13 +108,7 @@ class UpdateAttributes(_Common):
         the object.
         """
         return DeleteAttributes(
-            self.resource,
-            self.namespace,
-            self.name,
-            self.user,
-            self.old,
-            dry_run=self.dry_run,
-            warnings=self.warnings,
+            self.resource, self.namespace, self.name, self.user, self.old, dry_run=self.dry_run, warnings=self.warnings
         )
 
 

@@ -100,11 +100,7 @@ class _Step:
     """Runs and times the mutating or validating plugins for one resource and operation."""
 
     def __init__(
-        self,
-        kind: str,
-        operation: str,
-        plugins: Sequence[tuple[str, _Run]],
-        on_refusal: OnRefusal | None,
+        self, kind: str, operation: str, plugins: Sequence[tuple[str, _Run]], on_refusal: OnRefusal | None
     ) -> None:
         self._on_refusal = on_refusal
         self._labels = kind, operation

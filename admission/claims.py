@@ -132,11 +132,7 @@ class ClaimKind:
         return is_provisional(claim, attributes.old)
 
     def objections(
-        self,
-        _attributes: Attributes,
-        _claim: Object,
-        _cost: Cost,
-        _accounts: Sequence[QuotaAccount],
+        self, _attributes: Attributes, _claim: Object, _cost: Cost, _accounts: Sequence[QuotaAccount]
     ) -> Sequence[str]:
         return ()
 

@@ -64,12 +64,7 @@ def package_chart(scratch: Path, output: Path, image: str) -> Path:
     chart = scratch / "chart"
     shutil.copytree(CHART, chart)
     values = chart / "values.yaml"
-    text, count = re.subn(
-        r"^  repository: quotaapi$",
-        f"  repository: {image}",
-        values.read_text(),
-        flags=re.MULTILINE,
-    )
+    text, count = re.subn(r"^  repository: quotaapi$", f"  repository: {image}", values.read_text(), flags=re.MULTILINE)
     if count != 1:
         raise ReleaseError("values.yaml must contain the line `  repository: quotaapi` exactly once")
     values.write_text(text)
@@ -141,14 +136,15 @@ def _run(*command: str) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser("hack/release", description="Build the files of a release.")
     parser.add_argument(
-        "--image", default="quotaapi", metavar="REPOSITORY",
+        "--image",
+        default="quotaapi",
+        metavar="REPOSITORY",
         help="where the image will be published, without a tag; the chart refers to it",
-    )  # fmt: skip
+    )
     parser.add_argument("--tag", default="", help="the Git tag, which must match the version")
     parser.add_argument(
-        "--output", type=Path, default=Path("dist"), metavar="DIR",
-        help="a new or empty directory (default dist)",
-    )  # fmt: skip
+        "--output", type=Path, default=Path("dist"), metavar="DIR", help="a new or empty directory (default dist)"
+    )
     options = parser.parse_args()
     try:
         build_release(options.output, options.image, options.tag)

@@ -55,8 +55,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         # it. The servers replace this handler with their own later.
         signal.signal(signal.SIGTERM, lambda signum, _frame: os._exit(128 + signum))
     parser = CommandParser(
-        "quotaapi",
-        description="Quotas and budgets for Kubernetes that span namespaces and clusters.",
+        "quotaapi", description="Quotas and budgets for Kubernetes that span namespaces and clusters."
     )
     commands = "\n".join(f"  {name:15} {text}" for name, text in _COMMANDS.items())
     parser.formatter_class = argparse.RawDescriptionHelpFormatter

@@ -13,13 +13,7 @@ from cachetools import TTLCache
 
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import (
-    Committed,
-    Snapshot,
-    Transaction,
-    TransactionConflict,
-    Unavailable,
-)
+from apis.meta.storage.transaction import Committed, Snapshot, Transaction, TransactionConflict, Unavailable
 from storage.coalesced_reads import CoalescedReads
 from storage.interface import Backend
 from storage.locks import Locks

@@ -322,13 +322,7 @@ class Backend(Protocol):
         ...
 
     async def range(
-        self,
-        prefix: str,
-        *,
-        start_after: str = "",
-        end_before: str = "",
-        limit: int = 0,
-        revision: int = 0,
+        self, prefix: str, *, start_after: str = "", end_before: str = "", limit: int = 0, revision: int = 0
     ) -> RawPage:
         """Returns the records under `prefix` in key order.
 

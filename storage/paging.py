@@ -45,12 +45,7 @@ def next_page_keys(records: Sequence[Record], max_keys: int) -> int:
 
 
 async def read_pages(
-    backend: Backend,
-    prefix: str,
-    *,
-    revision: int,
-    end_before: str = "",
-    max_keys: int = MAX_PAGE_KEYS,
+    backend: Backend, prefix: str, *, revision: int, end_before: str = "", max_keys: int = MAX_PAGE_KEYS
 ) -> AsyncIterator[Sequence[Record]]:
     """Yields the records under `prefix` in key order, one non-empty page at a time.
 

@@ -97,11 +97,7 @@ class RestoreDetector:
         return self._report(current < seen)
 
     def guards_show_restore(
-        self,
-        guards: Mapping[str, int],
-        compared: SeenWrite | None,
-        found: Mapping[str, SeenWrite],
-        current: int,
+        self, guards: Mapping[str, int], compared: SeenWrite | None, found: Mapping[str, SeenWrite], current: int
     ) -> bool:
         """Returns whether a transaction failed because etcd was restored, and calls `on_restore` if it was.
 

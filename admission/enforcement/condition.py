@@ -42,11 +42,7 @@ from admission.enforcement.meter_checks import (
     unselected_namespaces,
 )
 from admission.enforcement.metering import Metering, MeterState
-from admission.enforcement.metric_checks import (
-    ignored_metrics,
-    uncharged_metrics,
-    uncounted_devices,
-)
+from admission.enforcement.metric_checks import ignored_metrics, uncharged_metrics, uncounted_devices
 from admission.enforcement.verdict import MAX_NAMED, Verdict
 from admission.enforcement.volume_checks import uncharged_volumes
 from apis.garden.v1beta1.common.fields import (
@@ -156,10 +152,7 @@ def unbilled_warnings(
 
 
 def _eviction_problems(
-    quota: Object,
-    charging: Sequence[MeterState],
-    namespaces: Mapping[str, Object] | None,
-    metering: Metering,
+    quota: Object, charging: Sequence[MeterState], namespaces: Mapping[str, Object] | None, metering: Metering
 ) -> Iterator[Verdict]:
     """Yields the problems that keep the meter from evicting pods for a quota with `whenSpent: Evict`.
 

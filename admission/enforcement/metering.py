@@ -10,12 +10,7 @@ from admission.enforcement.heartbeats import Heartbeat
 from admission.enforcement.volume_checks import VolumeMetrics
 from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metrics
 from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.common.metric_names import (
-    ACCELERATORS,
-    COST,
-    canonical_metric,
-    is_fixed_name,
-)
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, excluded_namespaces
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.metering.meter_status import (

@@ -6,15 +6,8 @@ from typing import Final
 from admission.enforcement.metering import Metering, MeterState, quota_key
 from admission.enforcement.verdict import Verdict
 from admission.meter_pricing.charged_metrics import meter_for
-from apis.garden.v1beta1.common.fields import (
-    some_names,
-)
-from apis.garden.v1beta1.common.metric_names import (
-    ACCELERATORS,
-    COST,
-    DEVICE_CLASS_RESOURCE,
-    DEVICES_OF_CLASS,
-)
+from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, DEVICE_CLASS_RESOURCE, DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
 from apis.meta.unstructured import list_at
 from apis.meta.values import Object

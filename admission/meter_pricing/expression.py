@@ -4,14 +4,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from admission.meter_pricing.keys import ObjectKey
-from admission.policy.cel.datatypes import (
-    ABSENT,
-    NO_OVERLOAD,
-    EvaluationError,
-    NoSuchField,
-    NoSuchKey,
-    OptionalValue,
-)
+from admission.policy.cel.datatypes import ABSENT, NO_OVERLOAD, EvaluationError, NoSuchField, NoSuchKey, OptionalValue
 from admission.policy.cel.evaluation import CostLimitExceeded, Evaluate, Frame
 
 TOO_EXPENSIVE: Final = (
@@ -48,12 +41,7 @@ class Unpriceable(Exception):
     """
 
     def __init__(
-        self,
-        problem: str,
-        field: str = "",
-        expression: str = "",
-        *,
-        read: frozenset[ObjectKey] = frozenset(),
+        self, problem: str, field: str = "", expression: str = "", *, read: frozenset[ObjectKey] = frozenset()
     ) -> None:
         text = " ".join(expression.split())
         text = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."

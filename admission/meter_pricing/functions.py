@@ -12,12 +12,7 @@ from fractions import Fraction
 from math import inf, isfinite
 from typing import Any, Final, NoReturn
 
-from admission.meter_pricing.pod_resources import (
-    LARGEST,
-    pod_resources,
-    saturating_nanos,
-    with_default_requests,
-)
+from admission.meter_pricing.pod_resources import LARGEST, pod_resources, saturating_nanos, with_default_requests
 from admission.policy.cel.compiler import FUNCTIONS, OVERLOADS, Dialect, functions_of
 from admission.policy.cel.datatypes import NUMBERS, EvaluationError, type_name
 from admission.policy.cel.evaluation import Frame

@@ -70,10 +70,7 @@ def allocated_node(claim: Object) -> str:
 
 def claims_of_pod(pod: ReadOnlyObject) -> set[str]:
     """Returns the names of the ResourceClaims that a pod refers to, or that were made from its templates."""
-    entries = (
-        *list_at(pod, "spec", "resourceClaims"),
-        *list_at(pod, "status", "resourceClaimStatuses"),
-    )
+    entries = (*list_at(pod, "spec", "resourceClaims"), *list_at(pod, "status", "resourceClaimStatuses"))
     return {text_at(entry, "resourceClaimName") for entry in entries} - {""}
 
 

@@ -1,11 +1,7 @@
 """Reads ValidatingAdmissionPolicies and their bindings from objects that have passed schema validation."""
 
 from admission.attributes import Attributes
-from admission.policy.registration.configuration_source import (
-    ConfigurationSource,
-    Namespaces,
-    ParamKind,
-)
+from admission.policy.registration.configuration_source import ConfigurationSource, Namespaces, ParamKind
 from admission.policy.registration.match_criteria import MatchCriteria
 from apis.meta.errors import StatusError
 from apis.meta.types.selectors import LabelSelector

@@ -176,22 +176,14 @@ class Activation:
     """
 
     def __init__(
-        self,
-        attributes: Attributes,
-        runtime: Runtime,
-        params: Object | None = None,
-        namespace: Object | None = None,
+        self, attributes: Attributes, runtime: Runtime, params: Object | None = None, namespace: Object | None = None
     ) -> None:
         self.attributes = attributes
         self._runtime = runtime
         self._budget = 2 * runtime.cost_limit
         self._inline_budget = _INLINE_BUDGET
         self._inputs = _Inputs(
-            object=attributes.obj,
-            oldObject=attributes.old,
-            params=params,
-            namespaceObject=namespace,
-            variables={},
+            object=attributes.obj, oldObject=attributes.old, params=params, namespaceObject=namespace, variables={}
         )
         self._inputs.attributes = attributes
         self._inputs.decisions = {}

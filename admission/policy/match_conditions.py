@@ -33,10 +33,7 @@ class MatchConditions:
     """The match conditions of a webhook or policy. `labels` gives the `name`, `kind` and `type` labels for metrics."""
 
     def __init__(
-        self,
-        conditions: Sequence[Object],
-        labels: tuple[str, str, str],
-        scope: Declarations = REQUEST,
+        self, conditions: Sequence[Object], labels: tuple[str, str, str], scope: Declarations = REQUEST
     ) -> None:
         scope = {**scope, **AUTHORIZER}
         self._expressions = [Expression(condition["expression"], scope) for condition in conditions]

@@ -17,12 +17,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from admission.attributes import Attributes
-from admission.policy.configuration import (
-    AdmissionPolicy,
-    PolicyBinding,
-    PolicyConfigurationError,
-    UnknownParamKind,
-)
+from admission.policy.configuration import AdmissionPolicy, PolicyBinding, PolicyConfigurationError, UnknownParamKind
 from admission.policy.enforcement import Enforcement
 from admission.policy.expression import Runtime
 from admission.policy.registration.configuration_source import (
@@ -48,13 +43,7 @@ class ValidatingAdmissionPolicy:
     are loaded.
     """
 
-    def __init__(
-        self,
-        group: str,
-        source: ConfigurationSource,
-        namespaces: Namespaces,
-        runtime: Runtime,
-    ) -> None:
+    def __init__(self, group: str, source: ConfigurationSource, namespaces: Namespaces, runtime: Runtime) -> None:
         self._group = group
         self._source = source
         self._namespaces = namespaces

@@ -33,16 +33,7 @@ from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 
 _USAGES = resource_prefix(QUOTA_USAGE.plural)
-_FROM_SPEC = (
-    "scope",
-    "metrics",
-    "budget",
-    "action",
-    "clusterLifetimeDays",
-    "machineTypes",
-    "warnAtPercent",
-    "contact",
-)
+_FROM_SPEC = ("scope", "metrics", "budget", "action", "clusterLifetimeDays", "machineTypes", "warnAtPercent", "contact")
 
 
 class AppliedQuotas:
@@ -110,11 +101,7 @@ class AppliedQuotas:
 
 
 def stored_account(
-    quota: Record,
-    namespace: str,
-    usages: Mapping[str, Record | None],
-    views: ViewCache,
-    dependencies: Dependencies,
+    quota: Record, namespace: str, usages: Mapping[str, Record | None], views: ViewCache, dependencies: Dependencies
 ) -> QuotaAccount:
     """Returns a quota together with its current usage and spending, as they apply to one namespace.
 
@@ -154,11 +141,7 @@ def _object(account: QuotaAccount, quota: Object, status: Object) -> Object:
     return {
         "apiVersion": APPLIED_QUOTA.api_version,
         "kind": APPLIED_QUOTA.kind,
-        "metadata": {
-            "name": name,
-            "namespace": namespace,
-            **({"creationTimestamp": created} if created else {}),
-        },
+        "metadata": {"name": name, "namespace": namespace, **({"creationTimestamp": created} if created else {})},
         "spec": applied_spec(quota),
         "status": status,
     }

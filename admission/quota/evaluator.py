@@ -115,19 +115,10 @@ class QuotaEvaluator:
         self._timeout = timeout_seconds
         self._sequence = itertools.count()
         self._processor = BatchProcessor(
-            transactor,
-            dependencies,
-            self.views,
-            timeout_seconds=timeout_seconds,
-            retries=retries,
-            jitter=jitter,
+            transactor, dependencies, self.views, timeout_seconds=timeout_seconds, retries=retries, jitter=jitter
         )
         self._scheduler = BatchScheduler(
-            transactor,
-            self._processor,
-            self._plan,
-            workers=workers,
-            timeout_seconds=timeout_seconds,
+            transactor, self._processor, self._plan, workers=workers, timeout_seconds=timeout_seconds
         )
 
     async def run(self) -> None:
@@ -198,12 +189,7 @@ class QuotaEvaluator:
             self._dependencies.record_refusal(write.attributes, excess)
 
     async def admit_change(
-        self,
-        change: Change,
-        *,
-        seen: Snapshot | None,
-        fencing_token: FencingToken,
-        path: ChargePath | None = None,
+        self, change: Change, *, seen: Snapshot | None, fencing_token: FencingToken, path: ChargePath | None = None
     ) -> Committed | None:
         """Commits a controller's change. It goes through the same batches as the requests from clients.
 
@@ -218,12 +204,7 @@ class QuotaEvaluator:
     def _waiter(self, change: Change, *, seen: Snapshot | None, fencing_token: FencingToken | None) -> Waiter:
         loop = asyncio.get_running_loop()
         return Waiter(
-            change,
-            next(self._sequence),
-            loop.time(),
-            loop.create_future(),
-            seen,
-            fencing_token=fencing_token,
+            change, next(self._sequence), loop.time(), loop.create_future(), seen, fencing_token=fencing_token
         )
 
     async def _resolved(self, waiter: Waiter, subject: ChargePath | QuotaMove | None) -> Committed | None:

@@ -222,15 +222,7 @@ class Recount:
         if items != total.items:
             found += f" with the line items {items}"
         return LedgerDiscrepancy(
-            kind,
-            key,
-            mod_revision_of(record),
-            total.used,
-            total.count,
-            quota,
-            True,
-            found,
-            items=total.items,
+            kind, key, mod_revision_of(record), total.used, total.count, quota, True, found, items=total.items
         )
 
     def _usage(self, key: str, quota: str, expected: Usage, grants: Grants) -> LedgerDiscrepancy | None:
@@ -251,16 +243,7 @@ class Recount:
         found = f"{encode(used)}, shown {dict(listed)}"
         uid = view.uid if view is not None else ""
         return LedgerDiscrepancy(
-            LedgerKind.USAGE,
-            key,
-            mod_revision_of(record),
-            expected,
-            0,
-            quota,
-            drift,
-            found,
-            grants,
-            uid,
+            LedgerKind.USAGE, key, mod_revision_of(record), expected, 0, quota, drift, found, grants, uid
         )
 
     def _awaits_removal(self, usage: Record) -> bool:

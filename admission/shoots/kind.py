@@ -26,13 +26,7 @@ from admission.quota.write_rules.charge_path import ChargePath
 from admission.shoots.hibernation import header_of, is_hibernated, may_change_spending
 from admission.shoots.lifetimes import LIFETIMES, regular_expiration_of
 from admission.shoots.prices.charges import charge, has_new_prices
-from admission.shoots.prices.demand import (
-    TypeName,
-    forbidden_machine_types,
-    grown_types,
-    is_reduction,
-    same_demand,
-)
+from admission.shoots.prices.demand import TypeName, forbidden_machine_types, grown_types, is_reduction, same_demand
 from admission.shoots.prices.metric_evaluators import Machine
 from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.storage_keys import object_key

@@ -10,12 +10,7 @@ from admission.quota.model.charge_targets import ChargeTarget, charge_target
 from admission.quota.model.grants import granted_lifetime
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import QuotaView
-from admission.shoots.budget_expiration import (
-    Annotations,
-    annotations_of,
-    deadlines_of,
-    with_expiration,
-)
+from admission.shoots.budget_expiration import Annotations, annotations_of, deadlines_of, with_expiration
 from admission.shoots.expiration_change import ExpirationChange
 from admission.shoots.lifetimes import earlier_expiration, regular_expiration_of
 from apis.meta.storage.record import Record
@@ -37,14 +32,7 @@ class LifetimeChange(ExpirationChange):
     """
 
     def __init__(
-        self,
-        record: Record,
-        shoot: Object,
-        quota: str,
-        views: ViewCache,
-        *,
-        now: datetime,
-        not_before: datetime,
+        self, record: Record, shoot: Object, quota: str, views: ViewCache, *, now: datetime, not_before: datetime
     ) -> None:
         """Prepares the change. `shoot` is the decoded `record`, and `quota` is the quota's storage key.
 

@@ -52,12 +52,7 @@ class ShootReviewer:
     """
 
     def __init__(
-        self,
-        transactor: Transactor,
-        dependencies: Dependencies,
-        views: ViewCache,
-        *,
-        max_object_bytes: int,
+        self, transactor: Transactor, dependencies: Dependencies, views: ViewCache, *, max_object_bytes: int
     ) -> None:
         self._views = views
         self._transactor = transactor

@@ -13,11 +13,7 @@ class Backoff:
     __slots__ = ("_first_seconds", "_jitter", "_longest_seconds", "_next_seconds", "failures")
 
     def __init__(
-        self,
-        first_seconds: float,
-        longest_seconds: float,
-        *,
-        jitter: Callable[[], float] | None = None,
+        self, first_seconds: float, longest_seconds: float, *, jitter: Callable[[], float] | None = None
     ) -> None:
         self._first_seconds = first_seconds
         self._longest_seconds = longest_seconds

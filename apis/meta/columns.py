@@ -22,8 +22,5 @@ def text_cell(*path: str) -> Callable[[Object, Header], object]:
 
 
 AGE = Column(
-    "Age",
-    text_cell("metadata", "creationTimestamp"),
-    type="date",
-    description="Time since the object was created.",
+    "Age", text_cell("metadata", "creationTimestamp"), type="date", description="Time since the object was created."
 )

@@ -50,11 +50,7 @@ class StatusError(Exception):
         It makes a copy because several requests may share the same error.
         """
         copy = StatusError(
-            self.code,
-            self.reason,
-            self.message,
-            details=self.details,
-            retry_after_seconds=self.retry_after_seconds,
+            self.code, self.reason, self.message, details=self.details, retry_after_seconds=self.retry_after_seconds
         )
         copy.warnings = (*warnings, *self.warnings)
         return copy
@@ -132,10 +128,9 @@ def precondition_failed(resource: Resource, name: str, *, field: str, wanted: st
     The message names the object's kind, although the messages of all other conflicts name its resource.
     kube-apiserver does the same.
     """
-    label, change = {
-        "uid": ("UID", "deleted and then recreated"),
-        "resourceVersion": ("ResourceVersion", "modified"),
-    }[field]
+    label, change = {"uid": ("UID", "deleted and then recreated"), "resourceVersion": ("ResourceVersion", "modified")}[
+        field
+    ]
     message = (
         f"Operation cannot be fulfilled on {resource.kind}.{resource.group} {go_quote(name)}: "
         f"the {label} in the precondition ({wanted}) does not match the {label} in record "

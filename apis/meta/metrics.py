@@ -14,14 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal, TypeVar
 
-from prometheus_client import (
-    Counter,
-    Gauge,
-    Histogram,
-    Metric,
-    disable_created_metrics,
-    generate_latest,
-)
+from prometheus_client import Counter, Gauge, Histogram, Metric, disable_created_metrics, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
 Stability = Literal["ALPHA", "BETA", "STABLE"]
@@ -81,12 +74,7 @@ def gauge(name: str, text: str, labels: Labels = (), *, stability: Stability = "
 
 
 def histogram(
-    name: str,
-    text: str,
-    labels: Labels = (),
-    *,
-    buckets: Sequence[float],
-    stability: Stability = "ALPHA",
+    name: str, text: str, labels: Labels = (), *, buckets: Sequence[float], stability: Stability = "ALPHA"
 ) -> Histogram:
     declared = Declaration("histogram", name, text, labels, stability)
     return Histogram(name, declared.help, labels, buckets=buckets)

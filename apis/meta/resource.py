@@ -13,9 +13,7 @@ from apis.meta.values import GroupVersion, Object
 Readers = Literal["authenticated", "view"]
 """Who may read a kind: any authenticated user, or only users with the built-in `view` ClusterRole."""
 
-ALL_VERBS: Final = (
-    "create", "delete", "deletecollection", "get", "list", "patch", "update", "watch",
-)  # fmt: skip
+ALL_VERBS: Final = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
 
 Writers = Literal["edit", "admin", "claimant", "operator"]
 """Who may write a kind: users with the built-in `edit` or `admin` ClusterRole, or with one of this server's roles."""

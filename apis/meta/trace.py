@@ -23,16 +23,7 @@ class Trace:
     * `on_written` is called when that write finishes, with its error or None.
     """
 
-    __slots__ = (
-        "annotations",
-        "monotonic",
-        "on_written",
-        "records_body",
-        "reference",
-        "started",
-        "steps",
-        "writes",
-    )
+    __slots__ = ("annotations", "monotonic", "on_written", "records_body", "reference", "started", "steps", "writes")
 
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self.monotonic = monotonic

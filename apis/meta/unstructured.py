@@ -37,10 +37,7 @@ def list_at(obj: object, *path: str) -> list[Any]:
 
 def find_condition(status: object, name: str) -> Object | None:
     """Returns the entry of `status.conditions` whose type is `name`, like apimachinery's `FindStatusCondition`."""
-    return next(
-        (condition for condition in list_at(status, "conditions") if at(condition, "type") == name),
-        None,
-    )
+    return next((condition for condition in list_at(status, "conditions") if at(condition, "type") == name), None)
 
 
 def own_namespace(obj: ReadOnlyObject) -> str:

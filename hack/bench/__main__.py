@@ -63,22 +63,11 @@ def _summary(options: argparse.Namespace) -> Iterator[Table]:
     """Measures pods and Shoots for docs/reference/performance.md."""
     installations = {"quotaapi, two replicas": (_ROOT, 2), "quotaapi, one replica": (_ROOT, 1)}
     of_pods = MeterScale(
-        lives=0,
-        deployment=options.deployment,
-        rounds=options.rounds,
-        seconds=options.seconds,
-        rates=(),
+        lives=0, deployment=options.deployment, rounds=options.rounds, seconds=options.seconds, rates=()
     )
     with ExitStack() as running:
         yield from MeterComparison(installations, of_pods, running).tables()
-    of_shoots = Scale(
-        shoots=0,
-        watchers=0,
-        lists=0,
-        connections=[20],
-        rounds=options.rounds,
-        seconds=options.seconds,
-    )
+    of_shoots = Scale(shoots=0, watchers=0, lists=0, connections=[20], rounds=options.rounds, seconds=options.seconds)
     with servers.quotaapi("quotaapi", _ROOT) as ours, servers.kube_apiserver() as theirs:
         yield from Comparison([ours, theirs], of_shoots).tables()
 

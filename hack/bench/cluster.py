@@ -178,12 +178,7 @@ class Installation(Cluster):
 
     def start_meter(self, port: int) -> Process:
         command = [
-            *(
-                self._program,
-                "meter",
-                self._account("quotaapi-meter"),
-                f"--reservation-timeout={_RESERVATION_TIMEOUT}",
-            ),
+            *(self._program, "meter", self._account("quotaapi-meter"), f"--reservation-timeout={_RESERVATION_TIMEOUT}"),
             *(f"--listen=127.0.0.1:{port}", f"--url=https://127.0.0.1:{self._meter_front}"),
             *("--namespace=quotaapi", "--owner=quotaapi:meter-installation"),
         ]

@@ -50,11 +50,7 @@ class TeamNamespace:
         `namespace/name`.
         """
         department = f"departments/{self.department}"
-        return [
-            (_COMPANY, ""),
-            (department, _COMPANY),
-            (f"{self.department}/{self.team}", department),
-        ]
+        return [(_COMPANY, ""), (department, _COMPANY), (f"{self.department}/{self.team}", department)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,10 +124,7 @@ def _quota(quota: str, parent: str, selector: Object) -> Write:
     if parent:
         spec["parentRef"] = dict(zip(("namespace", "name"), parent.split("/"), strict=True))
     namespace, name = quota.split("/")
-    return Write(
-        f"/apis/{API_VERSION}/namespaces/{namespace}/quotas",
-        workloads.manifest("Quota", name, spec=spec),
-    )
+    return Write(f"/apis/{API_VERSION}/namespaces/{namespace}/quotas", workloads.manifest("Quota", name, spec=spec))
 
 
 def _claim(namespace: str, name: str) -> Object:

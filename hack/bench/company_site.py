@@ -132,12 +132,7 @@ class Site:
         self._compact()
         self._wait_quiet()
         etcd_before = self.etcd.cpu_seconds()
-        command = [
-            self.program("quotaapi"),
-            "verify",
-            "--continue",
-            f"--etcd-servers={self.etcd.url}",
-        ]
+        command = [self.program("quotaapi"), "verify", "--continue", f"--etcd-servers={self.etcd.url}"]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as child:
             _, status, usage = os.wait4(child.pid, 0)
         if status:
@@ -148,11 +143,7 @@ class Site:
     def measure_selector_edit(self) -> None:
         """Measures an edit that takes one namespace out of a team's quota, and then undoes it."""
         namespace = next(self.company.team_namespaces()).namespace
-        excluded = {
-            "key": "kubernetes.io/metadata.name",
-            "operator": "NotIn",
-            "values": [namespace],
-        }
+        excluded = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": [namespace]}
         with self.measured("editing a selector", repeats=2):
             for expressions in ([excluded], None):
                 patch = {"spec": {"namespaceSelector": {"matchExpressions": expressions}}}
@@ -194,11 +185,7 @@ class Site:
         if self._cluster:
             return self._serving.enter_context(self._cluster.serving(self.name, (*_PATIENT_SERVER, *flags)))
         server = servers.quotaapi_on(
-            self.etcd,
-            self.name,
-            self._checkout,
-            self.company.manifests(),
-            flags=(*_PATIENT_SERVER, *flags),
+            self.etcd, self.name, self._checkout, self.company.manifests(), flags=(*_PATIENT_SERVER, *flags)
         )
         return self._serving.enter_context(server)
 

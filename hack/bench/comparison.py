@@ -63,13 +63,7 @@ class Comparison:
         scale = self._scale
         table = self._table("reads")
         for server in self._turns("reads"):
-            load = wrk.get(
-                server,
-                clients.STORED,
-                scale.shoots,
-                connections=_GET_CONNECTIONS,
-                seconds=scale.seconds,
-            )
+            load = wrk.get(server, clients.STORED, scale.shoots, connections=_GET_CONNECTIONS, seconds=scale.seconds)
             if load.failed:
                 raise BenchError(f"{load.failed} GETs of {server.name} failed")
             table.add(f"GETs/s, {_GET_CONNECTIONS} connections", server.name, load.per_second)

@@ -16,10 +16,7 @@ CONNECTIONS = 20
 
 _SINGLE_PODS = 12
 _DEPLOYMENT_SECONDS = 600
-_COUNTERS = {
-    "batches": "quotaapi_admission_batches_total",
-    "conflicts": "quotaapi_admission_conflicts_total",
-}
+_COUNTERS = {"batches": "quotaapi_admission_batches_total", "conflicts": "quotaapi_admission_conflicts_total"}
 
 _ARRIVAL_SECONDS = 30
 _STAGE_SECONDS = 2
@@ -73,11 +70,7 @@ class Contender:
         write = pods.deployment(self.pods, replicas)
         start = time.perf_counter()
         self.cluster.request(write.method, write.path, write.body)
-        wait(
-            "the Deployment's pods exist",
-            lambda: self.existing(self.pods) >= expected,
-            _DEPLOYMENT_SECONDS,
-        )
+        wait("the Deployment's pods exist", lambda: self.existing(self.pods) >= expected, _DEPLOYMENT_SECONDS)
         return time.perf_counter() - start
 
     def lives(self, count: int) -> Iterator[str]:

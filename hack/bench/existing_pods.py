@@ -58,16 +58,9 @@ def _first_start(cluster: Installation, size: int) -> Iterator[tuple[str, float]
     yield "CPU time, s: total", sum(cluster.cpu_seconds().values()) - sum(before.values())
     for part, after in cluster.cpu_seconds().items():
         yield f"CPU time, s: {part}", after - before.get(part, 0)
-    for name, part in (
-        ("meter", "meter or webhook"),
-        ("server", "server"),
-        ("etcd", "server's etcd"),
-    ):
+    for name, part in (("meter", "meter or webhook"), ("server", "server"), ("etcd", "server's etcd")):
         yield f"{name}: RSS, MB", max(process.resident_mb() for process in cluster.parts[part])
-        yield (
-            f"{name}: peak RSS, MB",
-            max(process.peak_resident_mb() for process in cluster.parts[part]),
-        )
+        yield (f"{name}: peak RSS, MB", max(process.peak_resident_mb() for process in cluster.parts[part]))
     yield "etcd: database, MB", int(_post(cluster.etcd, "maintenance/status", {})["dbSize"]) / 1e6
 
 

@@ -111,11 +111,7 @@ _QUOTAS = "/api/v1/namespaces/core/resourcequotas"
 _QUOTA = _core("ResourceQuota", "total", spec={"hard": _LIMITS})
 _STATUS = {"status": {"hard": _LIMITS, "used": dict.fromkeys(_LIMITS, "0")}}
 UNDER_RESOURCE_QUOTA = in_namespace(
-    "core",
-    {},
-    Write(_QUOTAS, _QUOTA),
-    Write(f"{_QUOTAS}/total/status", _STATUS, "PATCH"),
-    quota=f"{_QUOTAS}/total",
+    "core", {}, Write(_QUOTAS, _QUOTA), Write(f"{_QUOTAS}/total/status", _STATUS, "PATCH"), quota=f"{_QUOTAS}/total"
 )
 
 _RBAC = "rbac.authorization.k8s.io/v1"

@@ -93,13 +93,7 @@ class Server(Process):
         """Checks that the recorded usage of every quota was exact at every etcd revision, and raises
         BenchError if not.
         """
-        done = subprocess.run(
-            self.verify_command,
-            capture_output=True,
-            text=True,
-            timeout=_VERIFY_SECONDS,
-            check=False,
-        )
+        done = subprocess.run(self.verify_command, capture_output=True, text=True, timeout=_VERIFY_SECONDS, check=False)
         if done.returncode:
             raise BenchError(f"the verification of {self.name} failed:\n{done.stdout}{done.stderr}")
 
@@ -245,11 +239,7 @@ def _shared_flags(store: Etcd) -> list[str]:
     tokens = store.directory / "tokens.csv"
     tokens.touch(0o600)
     tokens.write_text(f'{TOKEN},bench,bench,"system:masters"\n')
-    return [
-        "--bind-address=127.0.0.1",
-        f"--etcd-servers={store.url}",
-        f"--token-auth-file={tokens}",
-    ]
+    return ["--bind-address=127.0.0.1", f"--etcd-servers={store.url}", f"--token-auth-file={tokens}"]
 
 
 @contextmanager
@@ -258,11 +248,7 @@ def process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]
     with (
         log.open("wb") as output,
         subprocess.Popen(
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=output,
-            stderr=output,
-            env=os.environ | AS_IN_THE_IMAGE,
+            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=os.environ | AS_IN_THE_IMAGE
         ) as child,
     ):
         try:

@@ -63,11 +63,7 @@ class SizeAndAge:
 
     def _by_size_and_age(self) -> Iterator[Table]:
         company = self._company
-        smaller = replace(
-            company,
-            namespaces=company.namespaces // _SMALLER_BY,
-            quotas=company.quotas // _SMALLER_BY,
-        )
+        smaller = replace(company, namespaces=company.namespaces // _SMALLER_BY, quotas=company.quotas // _SMALLER_BY)
         with ThreadPoolExecutor() as threads, ExitStack() as running:
             small = threads.submit(self._of_smaller_company, smaller)
             small.add_done_callback(_say_if_failed)

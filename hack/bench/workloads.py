@@ -96,10 +96,7 @@ SHOOTS = Workload(
             f"/apis/{API_VERSION}/cloudprofiles",
             manifest("CloudProfile", "aws", spec={"aws": {"constraints": _CONSTRAINTS}}),
         ),
-        Write(
-            f"{_GARDEN}/quotas",
-            manifest("Quota", "total", spec={"scope": "secret", "metrics": _PLENTY}),
-        ),
+        Write(f"{_GARDEN}/quotas", manifest("Quota", "total", spec={"scope": "secret", "metrics": _PLENTY})),
         Write(
             f"{_GARDEN}/crosssecretbindings",
             manifest(
@@ -147,12 +144,7 @@ def claims(name: str, labels: Mapping[str, str]) -> Workload:
     spec = {
         "scope": "shared",
         "namespaceSelector": {"matchLabels": labels},
-        "metrics": {
-            "requests.cpu": "1G",
-            "requests.memory": "1Ei",
-            "pods": "1G",
-            "quotaclaims": "1G",
-        },
+        "metrics": {"requests.cpu": "1G", "requests.memory": "1Ei", "pods": "1G", "quotaclaims": "1G"},
     }
     return Workload(
         name="claims",
@@ -173,14 +165,7 @@ _DEFINITION = manifest(
         "group": _GROUP,
         "scope": "Namespaced",
         "names": {"kind": "Shoot", "plural": "shoots"},
-        "versions": [
-            {
-                "name": "v1beta1",
-                "served": True,
-                "storage": True,
-                "schema": {"openAPIV3Schema": _SCHEMA},
-            }
-        ],
+        "versions": [{"name": "v1beta1", "served": True, "storage": True, "schema": {"openAPIV3Schema": _SCHEMA}}],
     },
 )
 _COUNT = f"count/shoots.{_GROUP}"

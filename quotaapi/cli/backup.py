@@ -47,10 +47,12 @@ def _backup_options(arguments: Sequence[str]) -> argparse.Namespace:
     parser = CommandParser("quotaapi backup", description=_ABOUT_BACKUP)
     parser.add_argument("path", type=Path, metavar="PATH", help="the file to write or replace")
     parser.add_argument(
-        "--keep", type=positive, metavar="N",
+        "--keep",
+        type=positive,
+        metavar="N",
         help="treat PATH as a directory: add a backup with the time and the store's ID in its name, "
         "then delete all but the newest N backups of that store",
-    )  # fmt: skip
+    )
     add_etcd_flags(parser)
     add_prefix_flag(parser)
     options = parser.parse_args(arguments)
@@ -99,9 +101,12 @@ def _restore_options(arguments: Sequence[str]) -> argparse.Namespace:
     parser = CommandParser("quotaapi restore", description=_ABOUT_RESTORE)
     parser.add_argument("file", type=Path, metavar="FILE", help="the backup file to restore")
     parser.add_argument(
-        "--data-dir", type=Path, metavar="DIR", default=Path("quotaapi.data"),
+        "--data-dir",
+        type=Path,
+        metavar="DIR",
+        default=Path("quotaapi.data"),
         help="the server's data directory (default quotaapi.data)",
-    )  # fmt: skip
+    )
     return parser.parse_args(arguments)
 
 

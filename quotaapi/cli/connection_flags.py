@@ -9,17 +9,13 @@ from typing import Any, Final, NoReturn
 from apis.meta.values import Object
 from quotaapi.cli.parser import duration, has_service_account
 from quotaapi.kube.kube_api import TIMEOUT_SECONDS
-from quotaapi.kube.kubeconfig import (
-    NO_OVERRIDES,
-    Kubeconfig,
-    Overrides,
-    default_kubeconfig,
-    existing_files,
-)
+from quotaapi.kube.kubeconfig import NO_OVERRIDES, Kubeconfig, Overrides, default_kubeconfig, existing_files
 
 _FLAGS: Final = {
-    "kubeconfig": ("FILE", "path to the kubeconfig file (default: $KUBECONFIG, then ~/.kube/config, then the pod's "
-        "service account)"),
+    "kubeconfig": (
+        "FILE",
+        "path to the kubeconfig file (default: $KUBECONFIG, then ~/.kube/config, then the pod's service account)",
+    ),
     "context": ("NAME", "the kubeconfig context to use (default: the current context)"),
     "cluster": ("NAME", "the kubeconfig cluster to use"),
     "user": ("NAME", "the kubeconfig user to use"),
@@ -31,7 +27,7 @@ _FLAGS: Final = {
     "token": ("TOKEN", "a bearer token to authenticate with"),
     "as": ("USER", "a user to impersonate"),
     "as-uid": ("UID", "a uid to impersonate"),
-}  # fmt: skip
+}
 _INSECURE: Final = "insecure-skip-tls-verify"
 _OF_CLUSTER: Final = ("server", "certificate-authority", "tls-server-name", _INSECURE)
 _OF_USER: Final = ("client-certificate", "client-key", "token", "as", "as-uid")
@@ -52,11 +48,7 @@ class _Unsupported(argparse.Action):
     """An argparse action that rejects an unsupported kubectl flag. `const` contains the reason."""
 
     def __call__(
-        self,
-        parser: argparse.ArgumentParser,
-        _options: object,
-        _value: object,
-        flag: str | None = None,
+        self, parser: argparse.ArgumentParser, _options: object, _value: object, flag: str | None = None
     ) -> NoReturn:
         parser.error(f"{flag} is not supported: {self.const}")
 

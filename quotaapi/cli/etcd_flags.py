@@ -37,14 +37,15 @@ def add_etcd_flags(parser: argparse.ArgumentParser) -> None:
     """Adds `--data-dir` for an embedded etcd, and `--etcd-servers` and the TLS flags for an external one."""
     source = parser.add_mutually_exclusive_group()
     source.add_argument(
-        "--etcd-servers", type=_without_credentials, metavar="URLS", default="",
-        help="comma-separated URLs of etcd",
-    )  # fmt: skip
+        "--etcd-servers", type=_without_credentials, metavar="URLS", default="", help="comma-separated URLs of etcd"
+    )
     source.add_argument(
-        "--data-dir", type=Path, metavar="DIR", default=Path("quotaapi.data"),
-        help="data directory of a server with an embedded etcd; the server may be running "
-        "(default quotaapi.data)",
-    )  # fmt: skip
+        "--data-dir",
+        type=Path,
+        metavar="DIR",
+        default=Path("quotaapi.data"),
+        help="data directory of a server with an embedded etcd; the server may be running (default quotaapi.data)",
+    )
     add = parser.add_argument
     add("--etcd-cafile", metavar="FILE", default="", help="CA certificates for verifying etcd (PEM)")
     add("--etcd-certfile", metavar="FILE", default="", help="client certificate for etcd (PEM)")
@@ -54,9 +55,8 @@ def add_etcd_flags(parser: argparse.ArgumentParser) -> None:
 def add_prefix_flag(parser: argparse.ArgumentParser) -> None:
     """Adds `--etcd-prefix`, for commands that read or write the server's own keys."""
     parser.add_argument(
-        "--etcd-prefix", metavar="PREFIX", default="/registry",
-        help="the server's --etcd-prefix (default /registry)",
-    )  # fmt: skip
+        "--etcd-prefix", metavar="PREFIX", default="/registry", help="the server's --etcd-prefix (default /registry)"
+    )
 
 
 def check_etcd_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:

@@ -78,13 +78,18 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     add("--action", help="Observe, Warn or Deny (a new Meter defaults to Deny)")
     add("--failure-policy", help="Fail or Ignore (a new Meter defaults to Fail)")
     add(
-        "--prices", type=_prices, default={}, metavar="JSON",
+        "--prices",
+        type=_prices,
+        default={},
+        metavar="JSON",
         help="an object that maps each resource to the spec.prices of its Meter",
-    )  # fmt: skip
+    )
     add(
-        "--confirm-prices", default="", metavar="ENTRIES",
+        "--confirm-prices",
+        default="",
+        metavar="ENTRIES",
         help="confirms prices that rise more than tenfold, such as requests.cpu=0.5",
-    )  # fmt: skip
+    )
     add_connection_flags(parser)
     return parser.parse_args(arguments)
 

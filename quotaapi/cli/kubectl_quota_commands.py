@@ -284,13 +284,7 @@ async def _decide(session: Session, options: Options) -> int:
     message = options.message
     if options.command == "approve":
         decided = await requests.approve(
-            session,
-            name,
-            _terms(options),
-            uid=uid,
-            message=message,
-            yes=options.yes,
-            quota=options.quota,
+            session, name, _terms(options), uid=uid, message=message, yes=options.yes, quota=options.quota
         )
     else:
         decided = await requests.deny(session, name, uid=uid, message=message)

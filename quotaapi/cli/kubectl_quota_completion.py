@@ -16,14 +16,7 @@ from io import StringIO
 from typing import Final
 
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
-from quotaapi.cli.kubectl_quota_flags import (
-    AMOUNT,
-    BILL_GROUP,
-    QUOTA,
-    USAGE_GROUP,
-    add_common,
-    parsers,
-)
+from quotaapi.cli.kubectl_quota_flags import AMOUNT, BILL_GROUP, QUOTA, USAGE_GROUP, add_common, parsers
 from quotaapi.cli.kubectl_quota_help import COMMANDS
 from quotaapi.cli.parser import CommandParser, collect_garbage_rarely
 from quotaapi.kube.errors import KubeError
@@ -36,15 +29,7 @@ NO_FILES: Final = 4
 _SECONDS: Final = 3
 """The timeout for looking up names on the server, during which the user's shell is blocked."""
 _POSITIONAL: Final = {"approve": "REQUEST", "deny": "REQUEST", "extend": "CLUSTER", "show": QUOTA}
-_LOOKED_UP: Final = (
-    "NAMESPACE",
-    "METRIC",
-    QUOTA,
-    AMOUNT,
-    BILL_GROUP,
-    USAGE_GROUP,
-    *_POSITIONAL.values(),
-)
+_LOOKED_UP: Final = ("NAMESPACE", "METRIC", QUOTA, AMOUNT, BILL_GROUP, USAGE_GROUP, *_POSITIONAL.values())
 _HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
 
 
@@ -139,8 +124,5 @@ async def _connected(metavar: str, options: argparse.Namespace) -> list[str]:
     from quotaapi.console.plugin.session import connect
 
     namespace = "" if options.all_namespaces else options.namespace
-    async with (
-        asyncio.timeout(_SECONDS),
-        connect(kubeconfig_of(options), overrides_of(options), namespace) as session,
-    ):
+    async with asyncio.timeout(_SECONDS), connect(kubeconfig_of(options), overrides_of(options), namespace) as session:
         return await names(session, metavar)

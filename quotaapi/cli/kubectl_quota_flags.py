@@ -117,9 +117,11 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     _add_bill_flags(commands["report"])
     _add_correction_flags(commands["correct"])
     commands["refusals"].add_argument(
-        "--days", type=positive, metavar="N",
+        "--days",
+        type=positive,
+        metavar="N",
         help=f"how far to look back, up to {KEPT_DAYS} days; default: {DEFAULT_DAYS}",
-    )  # fmt: skip
+    )
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
     add_suggestion_flags(commands["suggest"])
@@ -141,13 +143,7 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
     def add(*flags: str, unset: object, **options: Any) -> None:
         group.add_argument(*flags, default=argparse.SUPPRESS if command else unset, **options)
 
-    add(
-        "-n",
-        "--namespace",
-        unset=None,
-        metavar="NAMESPACE",
-        help="the namespace; defaults to that of your context",
-    )
+    add("-n", "--namespace", unset=None, metavar="NAMESPACE", help="the namespace; defaults to that of your context")
     add(
         "-o",
         "--output",
@@ -157,13 +153,7 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
         help="wide shows all columns; csv and focus are for report",
     )
     if not command or command in _LISTS:
-        add(
-            "-A",
-            "--all-namespaces",
-            unset=False,
-            action="store_true",
-            help="look in all namespaces",
-        )
+        add("-A", "--all-namespaces", unset=False, action="store_true", help="look in all namespaces")
         add("--no-headers", unset=False, action="store_true", help="print tables without headings")
     if not command or command in _SELECTING:
         add(
@@ -178,17 +168,16 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
 
 def _add_why_flags(why: argparse.ArgumentParser) -> None:
     add = why.add_mutually_exclusive_group(required=True).add_argument
+    add("stored", nargs="?", type=_typed_name, metavar="TYPE/NAME", help="a workload in the cluster, such as job/train")
     add(
-        "stored",
-        nargs="?",
-        type=_typed_name,
-        metavar="TYPE/NAME",
-        help="a workload in the cluster, such as job/train",
-    )
-    add(
-        "-f", "--filename", dest="filenames", action="extend", type=_filenames, metavar="FILE",
+        "-f",
+        "--filename",
+        dest="filenames",
+        action="extend",
+        type=_filenames,
+        metavar="FILE",
         help="a YAML or JSON manifest, a directory of them, or - for standard input; can be repeated",
-    )  # fmt: skip
+    )
     why.add_argument("-R", "--recursive", action="store_true", help="also read the subdirectories of -f")
 
 
@@ -208,18 +197,18 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
         metavar=USAGE_GROUP,
         help=f"what each row stands for: {Groupings.USAGE.text}",
     )
-    add(
-        "--limit", type=positive, default=50, metavar="N",
-        help="the number of rows to show; defaults to %(default)s",
-    )  # fmt: skip
+    add("--limit", type=positive, default=50, metavar="N", help="the number of rows to show; defaults to %(default)s")
 
 
 def _add_bill_flags(report: argparse.ArgumentParser) -> None:
     add = report.add_argument
     add(
-        "--by", type=partial(_grouping, Groupings.BILL), default=BY_NAMESPACE, metavar=BILL_GROUP,
+        "--by",
+        type=partial(_grouping, Groupings.BILL),
+        default=BY_NAMESPACE,
+        metavar=BILL_GROUP,
         help=f"what each row stands for: {Groupings.BILL.text}; defaults to %(default)s",
-    )  # fmt: skip
+    )
     add("--month", metavar="YYYY-MM", help="a month in UTC, or last; defaults to this month")
     add("--quarter", metavar="YYYY-QN", help="a quarter such as 2026-Q4, or last")
     add("--from", metavar="YYYY-MM-DD", help="the first day of a range")
@@ -229,40 +218,35 @@ def _add_bill_flags(report: argparse.ArgumentParser) -> None:
         metavar="METRIC",
         help="rank quotas by how much of their limit for a metric, such as gpu, they left unused",
     )
-    add(
-        "--currency",
-        type=_currency,
-        metavar="CODE",
-        help="the currency for -o focus, if the server has none",
-    )
+    add("--currency", type=_currency, metavar="CODE", help="the currency for -o focus, if the server has none")
 
 
 def _add_correction_flags(correct: argparse.ArgumentParser) -> None:
     add = correct.add_argument
+    add("--date", type=_day_or_month, metavar="DATE", help="the day (YYYY-MM-DD) or month (YYYY-MM) that was wrong")
     add(
-        "--date",
-        type=_day_or_month,
-        metavar="DATE",
-        help="the day (YYYY-MM-DD) or month (YYYY-MM) that was wrong",
-    )
-    add(
-        "--metric", default=[], action="append", type=_amount, metavar=AMOUNT,
+        "--metric",
+        default=[],
+        action="append",
+        type=_amount,
+        metavar=AMOUNT,
         help="the spending to add: cost=-50 credits 50, and gpu=-8 credits 8 GPU hours; can be repeated",
-    )  # fmt: skip
+    )
+    add("--reason", required=True, metavar="TEXT", help="the reason, which appears on the bill")
     add(
-        "--reason",
-        required=True,
-        metavar="TEXT",
-        help="the reason, which appears on the bill",
+        "--name",
+        dest="correction_name",
+        default="",
+        metavar="NAME",
+        help="the name of the correction; by default, the same flags give the same name",
     )
     add(
-        "--name", dest="correction_name", default="", metavar="NAME",
-        help="the name of the correction; by default, the same flags give the same name",
-    )  # fmt: skip
-    add(
-        "--quota", dest="budget_quotas", action="append", metavar=QUOTA,
+        "--quota",
+        dest="budget_quotas",
+        action="append",
+        metavar=QUOTA,
         help="a quota whose budget changes, or none; can be repeated; defaults to the namespace's quotas at that time",
-    )  # fmt: skip
+    )
     add("--undo", metavar="NAME", help="reverse this correction")
     add("-y", "--yes", action="store_true", help="don't ask for confirmation")
     add("--dry-run", action="store_true", help="show the changes, but do not store them")
@@ -270,33 +254,19 @@ def _add_correction_flags(correct: argparse.ArgumentParser) -> None:
 
 def _add_expiry_flags(expiring: argparse.ArgumentParser, extend: argparse.ArgumentParser) -> None:
     expiring.add_argument(
-        "--days",
-        type=positive,
-        default=7,
-        metavar="N",
-        help="how many days to look ahead; defaults to 7",
+        "--days", type=positive, default=7, metavar="N", help="how many days to look ahead; defaults to 7"
     )
     add = extend.add_mutually_exclusive_group().add_argument
-    add(
-        "--days",
-        type=positive,
-        metavar="N",
-        help="the number of days to add to the expiration time",
-    )
+    add("--days", type=positive, metavar="N", help="the number of days to add to the expiration time")
     add("--until", type=_time, metavar="DATE", help=_DATE)
     extend.add_argument("--claim", action="store_true", help="extend the claim, even if a cluster has the same name")
 
 
 def _add_request_flags(
-    request: argparse.ArgumentParser,
-    approve: argparse.ArgumentParser,
-    deny: argparse.ArgumentParser,
+    request: argparse.ArgumentParser, approve: argparse.ArgumentParser, deny: argparse.ArgumentParser
 ) -> None:
     request.add_argument(
-        "--quota",
-        type=_quota,
-        metavar=QUOTA,
-        help="the quota to raise; defaults to the one with the least headroom",
+        "--quota", type=_quota, metavar=QUOTA, help="the quota to raise; defaults to the one with the least headroom"
     )
     request.add_argument("--reason", required=True, metavar="TEXT", help="why you need it, for the quota's owner")
     approve.add_argument("-y", "--yes", action="store_true", help="don't ask for confirmation")

@@ -99,10 +99,7 @@ def description(command: str) -> str:
 
 OVERVIEW: Final = _with_examples(
     "view quotas, budgets and their usage, and request more",
-    {
-        "-n shop": "Show the remaining quota of a namespace",
-        "-A": "List all quotas, with the fullest first",
-    }
+    {"-n shop": "Show the remaining quota of a namespace", "-A": "List all quotas, with the fullest first"}
     | _EXAMPLES["top"]
     | _EXAMPLES["why"],
 )

@@ -43,11 +43,7 @@ class StoreOnce(argparse.Action):
     """Stores an option's value, and refuses a second one, where a user might expect the two to be combined."""
 
     def __call__(
-        self,
-        _parser: argparse.ArgumentParser,
-        options: argparse.Namespace,
-        value: object,
-        _flag: str | None = None,
+        self, _parser: argparse.ArgumentParser, options: argparse.Namespace, value: object, _flag: str | None = None
     ) -> None:
         given = vars(options).setdefault("given_once", set())
         if self.dest in given:

@@ -74,10 +74,7 @@ def workspace(port: int) -> Iterator[tuple[Path, asyncio.Event, socket.socket]]:
     stop = asyncio.Event()
     for signum in stop_signals():
         asyncio.get_running_loop().add_signal_handler(signum, stop.set)
-    with (
-        socket.create_server((HOST, port)) as listener,
-        TemporaryDirectory(prefix="quotaapi-") as directory,
-    ):
+    with socket.create_server((HOST, port)) as listener, TemporaryDirectory(prefix="quotaapi-") as directory:
         yield Path(directory), stop, listener
 
 

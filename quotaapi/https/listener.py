@@ -70,10 +70,7 @@ class Listener:
     """Serves HTTPS with one handler. `start` opens the port; `stop` closes it and waits for running requests."""
 
     def __init__(
-        self,
-        handler: WebHandler,
-        context: ssl.SSLContext,
-        unauthenticated: UnauthenticatedConnections | None = None,
+        self, handler: WebHandler, context: ssl.SSLContext, unauthenticated: UnauthenticatedConnections | None = None
     ) -> None:
         self._handler = handler
         self._context = context
@@ -136,10 +133,7 @@ class Listener:
             # Failures that are worth reporting are reported by `_handshake_failed`.
             with suppress(OSError):
                 await asyncio.get_running_loop().connect_accepted_socket(
-                    self._new_connection,
-                    accepted,
-                    ssl=self._context,
-                    ssl_handshake_timeout=HEADER_SECONDS,
+                    self._new_connection, accepted, ssl=self._context, ssl_handshake_timeout=HEADER_SECONDS
                 )
         finally:
             self._unauthenticated.discard(handshake)

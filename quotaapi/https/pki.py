@@ -43,9 +43,7 @@ class KeyPair:
     @property
     def key_pem(self) -> bytes:
         return self.key.private_bytes(
-            serialization.Encoding.PEM,
-            serialization.PrivateFormat.PKCS8,
-            serialization.NoEncryption(),
+            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
         )
 
 
@@ -82,10 +80,7 @@ def renew_authority(authority: KeyPair, now: datetime) -> KeyPair:
 
 
 def _self_signed(
-    name: x509.Name,
-    key: ec.EllipticCurvePrivateKey,
-    now: datetime,
-    lifetime: timedelta | None = None,
+    name: x509.Name, key: ec.EllipticCurvePrivateKey, now: datetime, lifetime: timedelta | None = None
 ) -> KeyPair:
     cert = (
         _builder(name, name, now)
@@ -109,10 +104,7 @@ def issue_leaf(authority: KeyPair, now: datetime, template: LeafTemplate) -> Key
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(signs=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(template.usages), critical=False)
-        .add_extension(
-            x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier),
-            critical=False,
-        )
+        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier), critical=False)
     )
     if template.names:
         builder = builder.add_extension(x509.SubjectAlternativeName(template.names), critical=False)
@@ -151,7 +143,13 @@ def _builder(name: x509.Name, issuer: x509.Name, now: datetime) -> x509.Certific
 
 def _key_usage(*, signs: bool) -> x509.KeyUsage:
     return x509.KeyUsage(
-        digital_signature=True, key_cert_sign=signs, crl_sign=signs,
-        content_commitment=False, key_encipherment=False, data_encipherment=False,
-        key_agreement=False, encipher_only=False, decipher_only=False,
-    )  # fmt: skip
+        digital_signature=True,
+        key_cert_sign=signs,
+        crl_sign=signs,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        encipher_only=False,
+        decipher_only=False,
+    )

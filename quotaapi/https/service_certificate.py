@@ -15,14 +15,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from quotaapi.https import pki
-from quotaapi.https.pki import (
-    LeafTemplate,
-    is_issued_by,
-    issue_authority,
-    issue_leaf,
-    needs_renewal,
-    subject,
-)
+from quotaapi.https.pki import LeafTemplate, is_issued_by, issue_authority, issue_leaf, needs_renewal, subject
 
 _COMMON_NAME_LENGTH = 64
 """The maximum length of a common name in RFC 5280. Truncating is safe, because clients only check the
@@ -48,9 +41,7 @@ def issue_service_certificate(names: Sequence[str], now: datetime) -> ServiceCer
     authority = issue_authority(now, pki.LEAF.lifetime)
     alternative_names = tuple(map(_alternative_name, names))
     template = LeafTemplate(
-        subject(names[0][:_COMMON_NAME_LENGTH]),
-        (ExtendedKeyUsageOID.SERVER_AUTH,),
-        alternative_names,
+        subject(names[0][:_COMMON_NAME_LENGTH]), (ExtendedKeyUsageOID.SERVER_AUTH,), alternative_names
     )
     leaf = issue_leaf(authority, now, template)
     return ServiceCertificate(leaf.cert_pem, leaf.key_pem, authority.cert_pem)

@@ -108,11 +108,7 @@ class KubeClient:
 
     @classmethod
     async def connect(
-        cls,
-        kubeconfig: Kubeconfig | None,
-        monotonic: Callable[[], float],
-        *,
-        overrides: Overrides = NO_OVERRIDES,
+        cls, kubeconfig: Kubeconfig | None, monotonic: Callable[[], float], *, overrides: Overrides = NO_OVERRIDES
     ) -> "KubeClient":
         """Loads the credentials and returns a client, without sending a request.
 

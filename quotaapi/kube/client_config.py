@@ -15,13 +15,7 @@ from kubernetes.aio.config.kube_config import KubeConfigLoader
 from apis.meta.connections import ConnectionPool
 from quotaapi.kube.credentials import credentials
 from quotaapi.kube.kube_api import ClusterAccessError
-from quotaapi.kube.kubeconfig import (
-    Context,
-    Kubeconfig,
-    Overrides,
-    impersonation_headers,
-    load_context,
-)
+from quotaapi.kube.kubeconfig import Context, Kubeconfig, Overrides, impersonation_headers, load_context
 from quotaapi.kube.proxy import proxy_for
 
 CONNECTIONS: Final = 100
@@ -116,9 +110,7 @@ async def _send_writes_once(request: aiohttp.ClientRequest, send: aiohttp.Client
 
 
 async def _add_headers(
-    headers: Sequence[tuple[str, str]],
-    request: aiohttp.ClientRequest,
-    send: aiohttp.ClientHandlerType,
+    headers: Sequence[tuple[str, str]], request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
 ) -> aiohttp.ClientResponse:
     """Adds headers to a request. Unlike the `kubernetes` library, this supports repeated header names."""
     request.headers.extend(headers)

@@ -104,7 +104,10 @@ class ControllerLoop(Generic[K]):
             self._last_logged = message
             _log.log(
                 logging.WARNING if is_expected else logging.ERROR,
-                "%s: cannot reconcile %s, retrying: %s", self._name, key, message,
+                "%s: cannot reconcile %s, retrying: %s",
+                self._name,
+                key,
+                message,
                 exc_info=None if is_expected else error,
-            )  # fmt: skip
+            )
         return pauses.next()

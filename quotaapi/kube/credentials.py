@@ -25,8 +25,12 @@ _STATIC: Final = ("token", "username", "client-certificate", "client-certificate
 """If the user entry has any of these fields, kubectl doesn't run the exec plugin."""
 
 _CLUSTER_INFO: Final = (
-    "server", "tls-server-name", "insecure-skip-tls-verify", "certificate-authority-data", "proxy-url",
-)  # fmt: skip
+    "server",
+    "tls-server-name",
+    "insecure-skip-tls-verify",
+    "certificate-authority-data",
+    "proxy-url",
+)
 
 
 async def credentials(context: Context) -> Object:

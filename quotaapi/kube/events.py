@@ -77,11 +77,7 @@ def reference_to(obj: Object) -> Object:
     """Returns an ObjectReference to a namespaced object."""
     metadata = obj["metadata"]
     names = ("namespace", "name", "uid", "resourceVersion")
-    return {
-        "apiVersion": obj["apiVersion"],
-        "kind": obj["kind"],
-        **{name: metadata[name] for name in names},
-    }
+    return {"apiVersion": obj["apiVersion"], "kind": obj["kind"], **{name: metadata[name] for name in names}}
 
 
 _log = logging.getLogger(__name__)

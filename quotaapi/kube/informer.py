@@ -204,10 +204,7 @@ class Informer(Generic[T]):
 
     async def _list(self) -> str:
         items, version = await list_all(
-            self._client,
-            self.path,
-            self._selection,
-            lambda obj: (self._key(obj), self._convert(obj)),
+            self._client, self.path, self._selection, lambda obj: (self._key(obj), self._convert(obj))
         )
         self.heard_at = time.monotonic()
         self._optional = False

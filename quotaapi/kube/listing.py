@@ -68,8 +68,5 @@ def items_of(response: KubeResponse) -> list[Object]:
     if not isinstance(page, Mapping) or "items" not in page:
         raise KubeUnavailable("the response is not a list")
     # In lists of built-in kinds, the items lack these fields, whereas objects in watch events have them.
-    typed = {
-        "apiVersion": page.get("apiVersion"),
-        "kind": page.get("kind", "").removesuffix("List"),
-    }
+    typed = {"apiVersion": page.get("apiVersion"), "kind": page.get("kind", "").removesuffix("List")}
     return [typed | item for item in page["items"] or ()]

@@ -154,10 +154,7 @@ class ReviewCache(Generic[K, V]):
         instant = self._monotonic()
         if ttl_seconds > 0:
             self._entries[key] = _CachedDecision(
-                value,
-                self._weight_of(key),
-                instant + ttl_seconds,
-                instant + UNAVAILABLE_TTL_SECONDS,
+                value, self._weight_of(key), instant + ttl_seconds, instant + UNAVAILABLE_TTL_SECONDS
             )
 
     def _extend(self, key: K, entry: _CachedDecision[V]) -> None:

@@ -108,9 +108,5 @@ def absence(resource: ApiResource, served: GroupResources) -> Readiness | None:
         )
         if resource.plural in aliases:
             name = meter_name(resource.group, discovered["name"])
-            return Readiness(
-                False,
-                WRONG_NAME,
-                f"a Meter must be named after the resource's plural: name it {name}",
-            )
+            return Readiness(False, WRONG_NAME, f"a Meter must be named after the resource's plural: name it {name}")
     return _ABSENT

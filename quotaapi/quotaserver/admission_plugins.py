@@ -46,10 +46,7 @@ from admission.plugins.warnings.unknown_types import UnknownTypeWarnings
 from admission.plugins.warnings.when_spent import WhenSpentWarnings
 from admission.policy.expression import Runtime
 from admission.policy.plugin import ValidatingAdmissionPolicy
-from admission.policy.registration.configuration_source import (
-    MUTATING_WEBHOOKS,
-    VALIDATING_WEBHOOKS,
-)
+from admission.policy.registration.configuration_source import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
 from admission.quota.model.view_cache import ViewCache
 from apis.group import GROUP
 from apis.meta import metrics
@@ -96,11 +93,7 @@ class ControllerRefusals:
             self._warned[user] = None
             what = f"{attributes.resource.kind} {attributes.namespace}/{attributes.name}"
             _log.warning(
-                "admission is blocking the controller %s: %s of %s: %s",
-                user,
-                attributes.operation,
-                what,
-                refusal,
+                "admission is blocking the controller %s: %s of %s: %s", user, attributes.operation, what, refusal
             )
 
 
@@ -158,11 +151,7 @@ def build_plugins(
         validating.append(ResourceQuota(resource_quotas, newest.count))
     # StorageLimits runs after ResourceQuota, and adds further limits of its own.
     limits = StorageLimits(
-        access.references,
-        newest,
-        newest.count,
-        newest.footprints,
-        max_objects=config.max_objects_per_namespace,
+        access.references, newest, newest.count, newest.footprints, max_objects=config.max_objects_per_namespace
     )
     for_clients = [
         MeterExpressions(metered),

@@ -15,12 +15,7 @@ from admission.quota.model.spending import millis_of
 from admission.quota.model.usage import Usage, add, decode
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import QuotaView, quota_view
-from apis.garden.storage_keys import (
-    idle_spending_key,
-    namespace_ledger_key,
-    namespace_of_ledger,
-    object_key,
-)
+from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, namespace_of_ledger, object_key
 from apis.garden.v1beta1.quotas.quota import QUOTA, changes_selection
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import NO_HEADER, Header
@@ -81,11 +76,7 @@ class CurrentUsageReader:
         return {account_of(record.key).partition("/")[0] for record in (*usages, *idle)}
 
     def _usage(
-        self,
-        quota: QuotaView,
-        namespace: str,
-        used: Usage | None = None,
-        joining: Collection[str] = (),
+        self, quota: QuotaView, namespace: str, used: Usage | None = None, joining: Collection[str] = ()
     ) -> LimitedUsage:
         """Returns a quota's usage in one namespace, or its total if `namespace` is empty.
 

@@ -17,15 +17,7 @@ from apis.garden.v1beta1.metering.meteredcluster import restriction_of
 from apis.meta import metrics
 from apis.meta.clock import Clock
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import (
-    Delete,
-    Put,
-    Snapshot,
-    Transaction,
-    TransactionConflict,
-    Unavailable,
-    Write,
-)
+from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, TransactionConflict, Unavailable, Write
 from apis.meta.storage.transactor import Transactor
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object

@@ -11,32 +11,15 @@ from admission.quota.model.charge_targets import usage_key
 from admission.quota.model.division_sums import Share
 from admission.quota.model.grants import granted_lifetime
 from admission.quota.model.view_cache import ViewCache
-from admission.quota.model.views import (
-    BindingView,
-    QuotaLifetime,
-    QuotaView,
-    lifetime_of,
-    quota_keys,
-)
-from apis.garden.storage_keys import (
-    namespace_ledger_key,
-    object_key,
-    resource_prefix,
-    split_object_key,
-)
+from admission.quota.model.views import BindingView, QuotaLifetime, QuotaView, lifetime_of, quota_keys
+from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.claim_owners import Owner
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
 from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA, ready_condition
 from apis.garden.v1beta1.quotas.quota_fields import Scope
-from apis.garden.v1beta1.register import (
-    BY_KIND,
-    CLOUD_PROFILE,
-    METER,
-    QUOTA_CLAIM,
-    SHOOT_LIMIT_RANGE,
-)
+from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, METER, QUOTA_CLAIM, SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor

@@ -134,8 +134,7 @@ class MeteredClusterReader:
             wanted = object_key(QUOTA.plural, *parent), Scope.SHARED
             quotas = (await self._resolver.selectors()).quotas
             inherited = next(
-                (quotas[candidate] for candidate in quotas if (candidate.key, candidate.scope) == wanted),
-                None,
+                (quotas[candidate] for candidate in quotas if (candidate.key, candidate.scope) == wanted), None
             )
             if inherited is None:
                 return {}

@@ -8,11 +8,7 @@ from collections.abc import Sequence
 
 from admission.quota.model.selection import Resolution, Selection, Selectors
 from admission.quota.model.view_cache import ViewCache
-from apis.garden.storage_keys import (
-    SELECTORS,
-    namespace_ledger_key,
-    resource_prefix,
-)
+from apis.garden.storage_keys import SELECTORS, namespace_ledger_key, resource_prefix
 from apis.garden.v1beta1.quotas.quota import QUOTA, SELECTOR_INDEX
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable

@@ -25,13 +25,7 @@ from prometheus_client import Metric
 
 from admission.attributes import Attributes
 from admission.quota.history.refusal_records import DayRefusals, Excess
-from apis.garden.storage_keys import (
-    object_key,
-    refusal_index_key,
-    refusals_key,
-    resource_prefix,
-    split_object_key,
-)
+from apis.garden.storage_keys import object_key, refusal_index_key, refusals_key, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.metering.claim_owners import resource_of
 from apis.garden.v1beta1.metering.meter import METER, WARN

@@ -21,13 +21,7 @@ from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.model.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
-from apis.garden.v1beta1.register import (
-    APPLIED_QUOTA,
-    DIVISIBLE_QUOTA,
-    QUOTA_REVIEW,
-    SHOOT,
-    api_group,
-)
+from apis.garden.v1beta1.register import APPLIED_QUOTA, DIVISIBLE_QUOTA, QUOTA_REVIEW, SHOOT, api_group
 from apis.meta import metrics
 from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.server import Implementation, Server
@@ -44,12 +38,7 @@ from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRes
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore
-from quotaapi.quotaserver.lookups import (
-    CacheReferenceIndex,
-    LimitRangeTracker,
-    NewestRecords,
-    PricedMetrics,
-)
+from quotaapi.quotaserver.lookups import CacheReferenceIndex, LimitRangeTracker, NewestRecords, PricedMetrics
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.newest_time import newest_time
@@ -108,10 +97,7 @@ anything else stops.
 
 
 async def serve(
-    config: QuotaConfig,
-    stop: asyncio.Event,
-    post_start: PostStartHook,
-    clock: Callable[[], datetime],
+    config: QuotaConfig, stop: asyncio.Event, post_start: PostStartHook, clock: Callable[[], datetime]
 ) -> None:
     """Runs the server until `stop` is set or one of its tasks fails. `clock` supplies the time for objects
     and ledgers.
@@ -171,8 +157,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator), HeartbeatCollector(reader, server.clock)],
         slow_metrics=lambda: chain(
-            quota_metrics(reader, config.namespace_metrics_max_quotas, server.clock),
-            recorder.metrics(),
+            quota_metrics(reader, config.namespace_metrics_max_quotas, server.clock), recorder.metrics()
         ),
         newest_time=partial(newest_time, reader),
         routine_subresources=("status", "heartbeat"),

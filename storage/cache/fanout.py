@@ -52,13 +52,7 @@ class CacheWatcher:
     """The queue of events for one watch. Only one task at a time may call `next`."""
 
     def __init__(
-        self,
-        cache: WatchCache,
-        *,
-        since: int,
-        wanted: EventFilter | None,
-        backlog: Iterable[Event],
-        bound: int,
+        self, cache: WatchCache, *, since: int, wanted: EventFilter | None, backlog: Iterable[Event], bound: int
     ) -> None:
         self._cache = cache
         self._joined_at = since
@@ -197,13 +191,7 @@ class Fanout:
         backlog = self._cache.events_after(prefix, since, wanted)
         if backlog is None:
             raise Expired(f"too old resource version: {since} ({self._cache.version})")
-        watcher = CacheWatcher(
-            self._cache,
-            since=since,
-            wanted=wanted,
-            backlog=backlog,
-            bound=self._queue_events,
-        )
+        watcher = CacheWatcher(self._cache, since=since, wanted=wanted, backlog=backlog, bound=self._queue_events)
         self._watchers.setdefault(prefix, _Watchers()).add(watcher, required_field or _NO_FIELD)
         return watcher
 

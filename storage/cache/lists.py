@@ -33,9 +33,7 @@ This bounds memory use. Decoding a response takes about ten times as much memory
 _LABELS = ("group", "resource")
 _STORAGE_LISTS = metrics.counter("apiserver_storage_list_total", "Number of list requests served from etcd.", _LABELS)
 _STORAGE_LIST_FETCHED = metrics.counter(
-    "apiserver_storage_list_fetched_objects_total",
-    "Number of objects read from etcd for list requests.",
-    _LABELS,
+    "apiserver_storage_list_fetched_objects_total", "Number of objects read from etcd for list requests.", _LABELS
 )
 _STORAGE_LIST_EVALUATED = metrics.counter(
     "apiserver_storage_list_evaluated_objects_total",
@@ -48,9 +46,7 @@ _STORAGE_LIST_RETURNED = metrics.counter(
     _LABELS,
 )
 _CACHE_LISTS = metrics.counter(
-    "apiserver_cache_list_total",
-    "Number of list requests served from the watch cache.",
-    (*_LABELS, "index"),
+    "apiserver_cache_list_total", "Number of list requests served from the watch cache.", (*_LABELS, "index")
 )
 _CACHE_LIST_FETCHED = metrics.counter(
     "apiserver_cache_list_fetched_objects_total",

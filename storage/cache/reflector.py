@@ -35,13 +35,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TransactionError
 from storage.cache.fanout import Fanout
 from storage.cache.watch_cache import SnapshotBuilder, WatchCache
-from storage.interface import (
-    Backend,
-    Expired,
-    RawEvent,
-    StorageError,
-    TooLargeResourceVersion,
-)
+from storage.interface import Backend, Expired, RawEvent, StorageError, TooLargeResourceVersion
 from storage.paging import MAX_PAGE_KEYS, read_pages
 from storage.restore_detection import check_revision
 
@@ -146,9 +140,7 @@ class Reflector:
                     self._fanout.stop(self.fault)
                 except TransactionError as error:
                     _log.log(
-                        logging.DEBUG if self._backoff.failures else logging.WARNING,
-                        "cannot watch etcd: %s",
-                        error,
+                        logging.DEBUG if self._backoff.failures else logging.WARNING, "cannot watch etcd: %s", error
                     )
                 await asyncio.sleep(self._backoff.next())
         finally:

@@ -49,15 +49,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from storage.cache.watch_cache import deletion
 from storage.cache.window import value_bytes
-from storage.interface import (
-    Backend,
-    Event,
-    Expired,
-    Extract,
-    Facts,
-    HistoryEvent,
-    UnreadableRecord,
-)
+from storage.interface import Backend, Event, Expired, Extract, Facts, HistoryEvent, UnreadableRecord
 from storage.versioner import LAST_POSITION, position_of, revision_of
 
 SEGMENT_EVENTS: Final = 2_000

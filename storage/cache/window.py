@@ -36,10 +36,7 @@ def event_bytes(event: Event) -> int:
     A key's new value in one event is its old value in the next, and both events share it. To avoid counting
     values twice, only the larger of the two is counted.
     """
-    return max(
-        value_bytes(event.record, event.facts),
-        value_bytes(event.previous_record, event.previous_facts),
-    )
+    return max(value_bytes(event.record, event.facts), value_bytes(event.previous_record, event.previous_facts))
 
 
 class Window:

@@ -283,10 +283,7 @@ class Attempt:
         if not self._inapplicable_after:
             self._inapplicable_after = await self._epoch.bump(seconds)
         try:
-            async with (
-                asyncio.timeout(seconds),
-                aclosing(self._store.raw_events(self._not_applied_until)) as revisions,
-            ):
+            async with asyncio.timeout(seconds), aclosing(self._store.raw_events(self._not_applied_until)) as revisions:
                 async for revision in revisions:
                     if self._is_of_this_txn(revision):
                         return revision[0]

@@ -70,11 +70,7 @@ def _marker(data_id: str, written: int) -> bytes:
 
 def _has_marker(store: EtcdStore, data_id: str, written: int) -> wire.Message:
     """Returns an etcd comparison that fails if another load has changed the marker."""
-    return {
-        "key": _key(store, MARKER),
-        "target": "VALUE",
-        "value": _text(_marker(data_id, written)),
-    }
+    return {"key": _key(store, MARKER), "target": "VALUE", "value": _text(_marker(data_id, written))}
 
 
 async def _begin(store: EtcdStore, data_id: str) -> int:

@@ -105,9 +105,7 @@ class Client:
         path = self._socket.path if self._socket is not None else ""
         pool = new_connector(path, tls)
         self._session = aiohttp.ClientSession(
-            connector=pool,
-            cookie_jar=aiohttp.DummyCookieJar(),
-            auto_decompress=False,
+            connector=pool, cookie_jar=aiohttp.DummyCookieJar(), auto_decompress=False
         )
         self._endpoints = [self._endpoint(url, tls is not None) for url in endpoints]
         if isinstance(pool, ConnectionPool) and len(endpoints) > 1:
@@ -210,8 +208,7 @@ class Client:
             return self._endpoints
         instant = self._monotonic()
         return sorted(
-            self._endpoints,
-            key=lambda endpoint: endpoint.avoid_until if endpoint.avoid_until > instant else 0.0,
+            self._endpoints, key=lambda endpoint: endpoint.avoid_until if endpoint.avoid_until > instant else 0.0
         )
 
     def _avoid(self, endpoint: _Endpoint) -> None:

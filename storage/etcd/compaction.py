@@ -23,13 +23,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 
 from apis.meta.storage.keys import INTERNAL
-from apis.meta.storage.transaction import (
-    Committed,
-    Put,
-    Transaction,
-    TransactionConflict,
-    TransactionError,
-)
+from apis.meta.storage.transaction import Committed, Put, Transaction, TransactionConflict, TransactionError
 from storage.etcd.store import EtcdStore
 from storage.interface import StorageError
 

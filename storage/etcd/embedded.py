@@ -90,11 +90,7 @@ class EmbeddedEtcd:
     """
 
     def __init__(
-        self,
-        directory: Path,
-        *,
-        environment: Mapping[str, str] = os.environ,
-        stop_seconds: float = 5.0,
+        self, directory: Path, *, environment: Mapping[str, str] = os.environ, stop_seconds: float = 5.0
     ) -> None:
         self._directory = directory.absolute()
         self._environment = environment
@@ -311,11 +307,7 @@ def membership_arguments() -> list[str]:
     They are used both to start etcd and to restore a snapshot.
     """
     peer = f"unix://{_PEER_SOCKET}"
-    return [
-        "--name=quotaapi",
-        f"--initial-advertise-peer-urls={peer}",
-        f"--initial-cluster=quotaapi={peer}",
-    ]
+    return ["--name=quotaapi", f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=quotaapi={peer}"]
 
 
 def _is_locked(path: Path) -> bool:

@@ -67,27 +67,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from apis.meta.storage.transaction import (
-    Committed,
-    OutcomeUnknown,
-    Put,
-    TooLarge,
-    Transaction,
-    Unavailable,
-)
+from apis.meta.storage.transaction import Committed, OutcomeUnknown, Put, TooLarge, Transaction, Unavailable
 from storage.etcd.attempt import Attempt, CommitStatistics, CommitTimeouts, Epoch
 from storage.etcd.errors import TooManyOperations
 from storage.etcd.request_durations import observe_writes
 from storage.etcd.store import EtcdStore
-from storage.etcd.txn_merging import (
-    RESERVED_COMPARES,
-    Group,
-    Pending,
-    TxnLimits,
-    fail,
-    next_group,
-    prepare,
-)
+from storage.etcd.txn_merging import RESERVED_COMPARES, Group, Pending, TxnLimits, fail, next_group, prepare
 
 LARGE_VALUE_BYTES: Final = 64 * 1024
 

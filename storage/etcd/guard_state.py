@@ -23,12 +23,7 @@ class GuardState:
     """
 
     def __init__(
-        self,
-        group: Group,
-        epoch: wire.Message,
-        ranges: Sequence[wire.Message],
-        *,
-        compared_epoch: int,
+        self, group: Group, epoch: wire.Message, ranges: Sequence[wire.Message], *, compared_epoch: int
     ) -> None:
         self._group = group
         self._epoch = epoch

@@ -57,11 +57,7 @@ def loses_writes(version: Version) -> bool:
 
 def warn_if_it_loses_writes(version: Version, remedy: str) -> None:
     if loses_writes(version):
-        _log.warning(
-            "etcd %s may lose acknowledged writes if it is killed or loses power; %s",
-            _text(version),
-            remedy,
-        )
+        _log.warning("etcd %s may lose acknowledged writes if it is killed or loses power; %s", _text(version), remedy)
 
 
 async def check_external_release(client: Client) -> None:

@@ -19,14 +19,7 @@ from storage.etcd.request_durations import timed
 from storage.etcd.space_alarm import SpaceAlarm
 from storage.etcd.store_id import STORE_ID_KEY, StoreIdCheck, store_id_of
 from storage.etcd.watch import EtcdWatch, RawRevision, decode_history_event
-from storage.interface import (
-    Expired,
-    HistoryEvent,
-    RawEvent,
-    RawPage,
-    TooLargeResourceVersion,
-    WrongStore,
-)
+from storage.interface import Expired, HistoryEvent, RawEvent, RawPage, TooLargeResourceVersion, WrongStore
 from storage.restore_detection import RestoreDetector, SeenWrite
 
 PROGRESS_KEY = INTERNAL + "progress"
@@ -56,12 +49,7 @@ class EtcdStore:
     """
 
     def __init__(
-        self,
-        client: Client,
-        *,
-        prefix: str = "/registry",
-        progress_seconds: float = 10.0,
-        max_operations: int = 128,
+        self, client: Client, *, prefix: str = "/registry", progress_seconds: float = 10.0, max_operations: int = 128
     ) -> None:
         self.client = client
         self.prefix = prefix.rstrip("/").encode() + b"/"
@@ -167,13 +155,7 @@ class EtcdStore:
         return whole
 
     async def range(
-        self,
-        prefix: str,
-        *,
-        start_after: str = "",
-        end_before: str = "",
-        limit: int = 0,
-        revision: int = 0,
+        self, prefix: str, *, start_after: str = "", end_before: str = "", limit: int = 0, revision: int = 0
     ) -> RawPage:
         first = start_after + "\0" if start_after else prefix
         end = wire.range_end(self.full_key(prefix))
@@ -305,10 +287,7 @@ class EtcdStore:
                     # stream.
                     await self.restores.check_history(self._write_id_at)
                     is_checked = True
-                yield (
-                    revision,
-                    [await self._history_event(event, revision, index) for index, event in enumerate(raw)],
-                )
+                yield (revision, [await self._history_event(event, revision, index) for index, event in enumerate(raw)])
 
     async def _history_event(self, raw: wire.Message, revision: int, index: int) -> HistoryEvent:
         decoded = decode_history_event(self.relative_key, raw, index)

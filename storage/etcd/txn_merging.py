@@ -74,12 +74,7 @@ class Pending:
 
 
 def prepare(
-    transaction: Transaction,
-    outcome: Future[Committed],
-    *,
-    prefix: bytes,
-    arrived: float,
-    limits: TxnLimits,
+    transaction: Transaction, outcome: Future[Committed], *, prefix: bytes, arrived: float, limits: TxnLimits
 ) -> Pending:
     """Encodes a transaction so that it can be added to a group.
 
@@ -199,12 +194,7 @@ class Group:
         self.size += pending.size
 
     def request(
-        self,
-        txn_id: bytes,
-        *,
-        epoch_name: bytes,
-        epoch_revision: int,
-        write_id_compares: Sequence[bytes] = (),
+        self, txn_id: bytes, *, epoch_name: bytes, epoch_revision: int, write_id_compares: Sequence[bytes] = ()
     ) -> bytes:
         """Returns the JSON request for the Txn.
 
@@ -225,13 +215,7 @@ class Group:
         return b"".join(
             (
                 b'{"compare":[',
-                b",".join(
-                    (
-                        compare(epoch_name, epoch_revision),
-                        *write_id_compares,
-                        *self.compares.values(),
-                    )
-                ),
+                b",".join((compare(epoch_name, epoch_revision), *write_id_compares, *self.compares.values())),
                 b'],"success":[',
                 b",".join(operations),
                 b"]}",

@@ -15,11 +15,7 @@ import pytest
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
-from tests.helpers.kubernetes.environment import (
-    Environment,
-    Served,
-    served,
-)
+from tests.helpers.kubernetes.environment import Environment, Served, served
 from tests.helpers.kubernetes.fleet import Fleet
 from tests.helpers.kubernetes.metering import Metering
 from tests.helpers.objects.builders import a_binding, a_core, a_profile, a_quota

@@ -116,13 +116,7 @@ class Informer:
         return problems
 
 
-PLACES = (
-    "shoots",
-    "namespaces/writer-0/shoots",
-    "namespaces/garden-a/shoots",
-    "quotas",
-    "quotausages",
-)
+PLACES = ("shoots", "namespaces/writer-0/shoots", "namespaces/garden-a/shoots", "quotas", "quotausages")
 MANNERS: tuple[dict[str, str], ...] = (
     {},
     {"labelSelector": "serial"},
@@ -138,10 +132,7 @@ async def watch_briefly(session: aiohttp.ClientSession, rng: random.Random) -> N
         params = {"watch": "1", **rng.choice(MANNERS)}
         pause = rng.choice([0.0, 0.0, 0.5])
         try:
-            async with (
-                asyncio.timeout(rng.uniform(0.1, 5)),
-                session.get(where, params=params) as answer,
-            ):
+            async with asyncio.timeout(rng.uniform(0.1, 5)), session.get(where, params=params) as answer:
                 assert answer.status == 200, answer
                 async for _ in answer.content.iter_any():
                     await asyncio.sleep(pause)

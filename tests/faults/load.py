@@ -27,11 +27,7 @@ async def create_quotas(api: Api, *, shoot_limit: int = 60) -> None:
     await api.have(
         a_profile(),
         a_quota(name=TOTAL, metrics={"shoots": str(shoot_limit), "cpu": str(shoot_limit * 3)}),
-        a_quota(
-            name=EACH,
-            scope="project",
-            metrics={"cpu": str(shoot_limit), "shoots": str(shoot_limit // 2)},
-        ),
+        a_quota(name=EACH, scope="project", metrics={"cpu": str(shoot_limit), "shoots": str(shoot_limit // 2)}),
         *(a_binding(namespace=namespace, quotas=[TOTAL, EACH]) for namespace in NAMESPACES),
     )
 

@@ -102,12 +102,7 @@ class Rig:
     async def unchecked_load(self) -> AsyncIterator[Load]:
         """Like `load`, but without the final checks."""
         self._loads += 1
-        load = Load(
-            self.apis,
-            seed=self.bounds.seed + self._loads,
-            clients=self.bounds.clients,
-            run=f"r{self._loads}",
-        )
+        load = Load(self.apis, seed=self.bounds.seed + self._loads, clients=self.bounds.clients, run=f"r{self._loads}")
         async with load.running():
             yield load
         self.bounds.say(load.summary())

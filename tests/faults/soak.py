@@ -36,10 +36,7 @@ def main(arguments: list[str]) -> int:
     length.add_argument("--full", action="store_true", help="run each scenario once at its largest size")
     parser.add_argument("--seed", type=int, default=None, help="default: random")
     parser.add_argument(
-        "--only",
-        choices=sorted(SCENARIOS),
-        action="append",
-        help="run this scenario; repeatable (default: all)",
+        "--only", choices=sorted(SCENARIOS), action="append", help="run this scenario; repeatable (default: all)"
     )
     parser.add_argument(
         "--size",

@@ -9,10 +9,7 @@ _LONGEST_PAUSE_SECONDS = 0.2
 
 
 async def until(
-    condition: Callable[[], object | Awaitable[object]],
-    *,
-    seconds: float = 60,
-    in_thread: bool = False,
+    condition: Callable[[], object | Awaitable[object]], *, seconds: float = 60, in_thread: bool = False
 ) -> None:
     """Polls `condition`, which may be asynchronous, until it returns a true value.
 

@@ -114,10 +114,7 @@ def until(read: Callable[[], object], expected: object = True) -> None:
 def running_node(folder: Path) -> Iterator[Node]:
     """Builds the image and boots a node in an empty folder. The node ends with this process at the latest."""
     with subprocess.Popen(
-        [Path(__file__).with_name("node.sh"), folder],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        text=True,
+        [Path(__file__).with_name("node.sh"), folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == "ready\n", f"the node did not start; see {folder}/log"

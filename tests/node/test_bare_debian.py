@@ -21,10 +21,7 @@ _ENVIRONMENT = (
     *("PATH=/usr/sbin:/usr/bin", "HOME=/root", "LANG=C.UTF-8", f"PIP_CERT={_TRUSTED}"),
     *("TTY_COMPATIBLE=1", "TERM=xterm", "COLUMNS=120"),
 )
-_NOT_IN_A_CLONE = (
-    *(".git", ".venv", ".hypothesis", ".*_cache"),
-    *("__pycache__", "*.egg-info", "quotaapi.data"),
-)
+_NOT_IN_A_CLONE = (*(".git", ".venv", ".hypothesis", ".*_cache"), *("__pycache__", "*.egg-info", "quotaapi.data"))
 _ENTER = 'mount --rbind /dev "$0/dev" && mount -t proc proc "$0/proc" && exec chroot "$0" "$@"'
 
 
@@ -51,11 +48,7 @@ def inside(root: Path, script: str) -> list[str]:
 
 def printed_by(root: Path, script: str) -> str:
     done = subprocess.run(
-        inside(root, script),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        check=False,
+        inside(root, script), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False
     )
     return re.sub(r"\x1b\[[0-9;]*m", "", done.stdout)
 

@@ -167,9 +167,7 @@ def test_evict_is_enforced_once_the_meter_has_the_right(story: Story) -> None:
 
 
 @pytest.mark.runs_before("test_an_upgrade_refuses_nothing_and_no_process_fails")
-def test_spending_pods_are_evicted_after_their_notice_and_return_after_a_grant(
-    story: Story,
-) -> None:
+def test_spending_pods_are_evicted_after_their_notice_and_return_after_a_grant(story: Story) -> None:
     outcome = story.outcome.result()
 
     def first(reason: str) -> dict[str, datetime]:
@@ -196,9 +194,7 @@ def test_spending_pods_are_evicted_after_their_notice_and_return_after_a_grant(
 
 
 @pytest.mark.runs_before("test_the_emergency_switch_admits_pods_while_etcd_is_down")
-def test_a_pod_that_asks_for_a_day_to_shut_down_stops_spending_after_five_minutes(
-    story: Story,
-) -> None:
+def test_a_pod_that_asks_for_a_day_to_shut_down_stops_spending_after_five_minutes(story: Story) -> None:
     team = story.team
     story.outcome.result()
 

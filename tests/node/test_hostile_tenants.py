@@ -97,10 +97,7 @@ def test_deleted_pods_are_charged_while_their_containers_run(team: Team) -> None
     until(lambda: spending(team).keys(), {"twice", "hook"})
     assert team.used() == {GPU: "16"}
     force = ("delete", "pod/twice", "pod/hook", "--force", "--grace-period=0")
-    until(
-        lambda: as_tenant(team, *force, "--dry-run=server").stderr.count("quotaapi-pod-deletion' denied"),
-        2,
-    )
+    until(lambda: as_tenant(team, *force, "--dry-run=server").stderr.count("quotaapi-pod-deletion' denied"), 2)
 
     team.node.run("touch", f"{state_folder(team)}/stop")
     until(team.used, {GPU: "0"})
@@ -120,25 +117,13 @@ def test_neither_repeated_creates_nor_invented_resources_make_gpus_free(team: Te
         while not stop.is_set():
             team.create_pod("large", large)
 
-    binding = {
-        "apiVersion": "v1",
-        "kind": "Binding",
-        "metadata": {"name": "large"},
-        "target": {"name": "node"},
-    }
+    binding = {"apiVersion": "v1", "kind": "Binding", "metadata": {"name": "large"}, "target": {"name": "node"}}
     with ThreadPoolExecutor(2) as threads:
         try:
             for _ in range(2):
                 threads.submit(repeat_create)
             path = f"/api/v1/namespaces/{team.name}/pods/large/binding"
-            team.node.run(
-                "kubectl",
-                "create",
-                "--raw",
-                path,
-                "--filename=-",
-                stdin=codec.encode(binding).decode(),
-            )
+            team.node.run("kubectl", "create", "--raw", path, "--filename=-", stdin=codec.encode(binding).decode())
             until(lambda: spending(team).keys(), {"crowded", "large"})
         finally:
             stop.set()

@@ -15,13 +15,7 @@ from tests.helpers.clients.api import Object
 from tests.helpers.documented import example
 from tests.helpers.server.process import GROUP_PATH, ROOT
 from tests.node.doctor import diagnosis, follow, until_first_error
-from tests.node.installation import (
-    OURS,
-    Team,
-    pod_spec,
-    wait_until_removed,
-    wait_until_whole,
-)
+from tests.node.installation import OURS, Team, pod_spec, wait_until_removed, wait_until_whole
 from tests.node.node import TIMEOUT, Node, decode, until
 from tests.node.outages import assert_gap, lose_all_data, now, prolong, stop_etcd
 

@@ -15,15 +15,7 @@ from tests.node.node import TIMEOUT, Node, until
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
 
 API_SERVICE = "apiservice/v1beta1.garden.sapcloud.io"
-UPGRADE = (
-    "helm",
-    "upgrade",
-    "quotaapi",
-    "hack/helm-chart",
-    OURS,
-    "--reset-then-reuse-values",
-    "--wait",
-)
+UPGRADE = ("helm", "upgrade", "quotaapi", "hack/helm-chart", OURS, "--reset-then-reuse-values", "--wait")
 
 
 @pytest.fixture
@@ -46,9 +38,7 @@ def sync_like_argo_cd(node: Node, objects: Objects) -> None:
     node.delete(*filter(hooks_of, objects.values()))
 
 
-def test_the_chart_can_be_installed_changed_and_removed_in_the_order_of_argo_cd(
-    empty: Node,
-) -> None:
+def test_the_chart_can_be_installed_changed_and_removed_in_the_order_of_argo_cd(empty: Node) -> None:
     node = empty
     node.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "quotaapi"}})
     first = rendered({"readSecrets": False})

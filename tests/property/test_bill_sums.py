@@ -21,9 +21,7 @@ from quotaapi.quotaserver.reports.bill.corrections import BookedCorrection
 from quotaapi.quotaserver.reports.bill.month_spending import aligned
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 from quotaapi.quotaserver.reports.bill.rows import round_to_cents
-from quotaapi.quotaserver.reports.bill.sums import (
-    BillSums,
-)
+from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.scope import ReportScope
 
 DATES = [date(2026, 1, 30) + timedelta(number) for number in range(4)]

@@ -8,16 +8,7 @@ from hypothesis import strategies as st
 
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims.claim_format import ShownEviction
-from quotaapi.meter.eviction.notices import (
-    MAX_GAP_SECONDS,
-    Cause,
-    Notice,
-    Step,
-    Target,
-    follow,
-    next_step,
-    shown,
-)
+from quotaapi.meter.eviction.notices import MAX_GAP_SECONDS, Cause, Notice, Step, Target, follow, next_step, shown
 
 QUOTA = Key("platform", "vision")
 TARGET = Target(Key("vision", "web"), "uid", Cause(QUOTA, "cost", ""))
@@ -74,13 +65,7 @@ def at_minute(minute: int) -> ShownEviction:
 
 @pytest.mark.parametrize(
     ("stored", "now", "is_terminating", "expected"),
-    [
-        (None, 0, False, 60),
-        (70, 0, False, 60),
-        (30, 0, False, 30),
-        (30, 32, False, 60),
-        (30, 32, True, 30),
-    ],
+    [(None, 0, False, 60), (70, 0, False, 60), (30, 0, False, 30), (30, 32, False, 60), (30, 32, True, 30)],
 )
 def test_a_claim_shows_the_earliest_notice_unless_its_replica_has_missed_it(
     stored: int | None, now: int, is_terminating: bool, expected: int

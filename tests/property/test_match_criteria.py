@@ -109,9 +109,7 @@ def test_only_objects_in_a_namespace_are_selected_by_it(
 
 @given(requests())
 def test_everything_of_every_kind_is_a_single_rule(request: Attributes) -> None:
-    anything: Object = {
-        "operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"],
-    }  # fmt: skip
+    anything: Object = {"operations": ["*"], "apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*/*"]}
     criteria = MatchCriteria.of_webhook({"rules": [anything]})
 
     assert criteria.matches(request)

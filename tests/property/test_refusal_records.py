@@ -30,18 +30,12 @@ def a_subject(action: Action, quota: int, workload: int, uid: str) -> Subject:
 
 
 SUBJECTS = st.builds(
-    a_subject,
-    st.sampled_from(Action),
-    st.integers(0, 15),
-    st.integers(0, 5),
-    st.sampled_from("abcde"),
+    a_subject, st.sampled_from(Action), st.integers(0, 15), st.integers(0, 5), st.sampled_from("abcde")
 )
 
 
 @given(st.lists(st.lists(SUBJECTS, min_size=15, max_size=50), max_size=4))
-def test_a_record_counts_every_request_in_a_bounded_number_of_rows(
-    rounds: list[list[Subject]],
-) -> None:
+def test_a_record_counts_every_request_in_a_bounded_number_of_rows(rounds: list[list[Subject]]) -> None:
     record = None
     for subjects in rounds:
         pending = DayRefusals()

@@ -78,8 +78,7 @@ def _seen(events: list[Event] | None) -> list[tuple[int, str]]:
 
 
 revisions = st.lists(
-    st.dictionaries(st.sampled_from(KEYS), st.sampled_from(["red", "blue", None]), max_size=5),
-    max_size=12,
+    st.dictionaries(st.sampled_from(KEYS), st.sampled_from(["red", "blue", None]), max_size=5), max_size=12
 )
 
 
@@ -202,11 +201,7 @@ def _transaction(backend: MemoryBackend, model: Model, writes: dict[str, str | N
     compacted=st.integers(0, 12),
 )
 def test_before_the_window_history_has_exactly_the_later_events_until_it_is_compacted(
-    before: list[dict[str, str | None]],
-    after: list[dict[str, str | None]],
-    team: str | None,
-    size: int,
-    compacted: int,
+    before: list[dict[str, str | None]], after: list[dict[str, str | None]], team: str | None, size: int, compacted: int
 ) -> None:
     """A server that starts in the middle. Only compacted events are missing, whatever its window
     has."""
@@ -259,10 +254,7 @@ async def _paged(stack: Stack, prefix: str, options: ListOptions) -> list[tuple[
 @settings(max_examples=settings().max_examples // 3)
 @given(before=revisions, after=revisions, limit=st.integers(0, 2), size=st.integers(1, 4))
 def test_an_exact_list_is_the_state_at_its_version(
-    before: list[dict[str, str | None]],
-    after: list[dict[str, str | None]],
-    limit: int,
-    size: int,
+    before: list[dict[str, str | None]], after: list[dict[str, str | None]], limit: int, size: int
 ) -> None:
     """Also inside a transaction, and page by page."""
     model = Model()

@@ -315,10 +315,7 @@ def test_servers_and_verification_use_the_given_etcd() -> None:
         ({"etcd": {"servers": ["etcd:2379"]}}, "etcd.servers.0.* not match pattern"),
         ({"etcd": {"servers": ["https://u:secret@a:2379"]}}, "etcd.servers.0.* not match pattern"),
         ({"hostNetwork": True}, "securePort must not be 10250"),
-        (
-            {"meter": {"builtIn": [], "prices": {"pods": [PRICE]}}},
-            "meter.prices.pods has no effect",
-        ),
+        ({"meter": {"builtIn": [], "prices": {"pods": [PRICE]}}}, "meter.prices.pods has no effect"),
         ({"etcd": {"members": 2}}, "etcd.members"),
         ({"etcd": {"members": 1, "quotaGiB": 3}}, "at least four times"),
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),

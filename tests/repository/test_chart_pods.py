@@ -69,11 +69,7 @@ def test_on_openshift_no_pod_asks_for_a_user_or_a_group() -> None:
     done = helm(EVERYTHING, "--api-versions=security.openshift.io/v1")
 
     contexts = [pod["spec"]["securityContext"] for pod in templates(by_name(done.stdout)).values()]
-    assert {key for context in contexts for key in context} == {
-        "runAsNonRoot",
-        "fsGroupChangePolicy",
-        "seccompProfile",
-    }
+    assert {key for context in contexts for key in context} == {"runAsNonRoot", "fsGroupChangePolicy", "seccompProfile"}
 
 
 def test_a_new_image_changes_every_pod_except_etcds() -> None:

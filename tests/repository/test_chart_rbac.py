@@ -9,12 +9,7 @@ from tests.helpers.server.process import ROOT
 
 VALUES = {**EVERYTHING, "meter": {"deletionPolicy": True, "evict": True, "kueue": True}}
 READS = {"get", "list", "watch"}
-SENSITIVE = {
-    "apiservices",
-    "secrets",
-    "validatingwebhookconfigurations",
-    "mutatingwebhookconfigurations",
-}
+SENSITIVE = {"apiservices", "secrets", "validatingwebhookconfigurations", "mutatingwebhookconfigurations"}
 
 
 @pytest.fixture(scope="module")

@@ -60,11 +60,5 @@ def test_the_sbom_has_the_installed_debian_packages() -> None:
 
     purl = "pkg:deb/debian/libssl3@3.0.17-1~deb12u2"
     assert found["components"] == [
-        {
-            "type": "library",
-            "name": "libssl3",
-            "version": "3.0.17-1~deb12u2",
-            "purl": purl,
-            "bom-ref": purl,
-        }
+        {"type": "library", "name": "libssl3", "version": "3.0.17-1~deb12u2", "purl": purl, "bom-ref": purl}
     ]

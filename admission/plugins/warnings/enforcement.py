@@ -107,13 +107,7 @@ def _needs_selector(metrics: Sequence[str], metering: Metering) -> bool:
 
 def _reach(quota: Object) -> object:
     metrics = limited_metrics(quota["spec"])
-    return (
-        selector_of(quota),
-        parent_of(quota),
-        metrics,
-        action_of(quota),
-        declared_when_spent(quota),
-    )
+    return (selector_of(quota), parent_of(quota), metrics, action_of(quota), declared_when_spent(quota))
 
 
 def _advice(quota: Object, metering: Metering) -> Iterator[str]:

@@ -114,11 +114,7 @@ class ExceededLimitWarnings:
                 continue
             alone = replace(budget, limits=(limit,))
             overruns = [
-                _Overrun(
-                    use.spent,
-                    usage.namespace,
-                    replace(use, currency=self._currency).amounts(" of "),
-                )
+                _Overrun(use.spent, usage.namespace, replace(use, currency=self._currency).amounts(" of "))
                 for usage in usages
                 for use in budget_uses(granted_budget(alone, usage.grants), usage.spending)
                 if use.is_exhausted

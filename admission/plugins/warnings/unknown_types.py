@@ -128,10 +128,7 @@ def _in_range(limit_range: Object) -> Iterator[NamedType]:
     for index, limit in enumerate(list_at(limit_range, "spec", "limits")):
         for amounts in AMOUNTS:
             yield from _classes(f"spec.limits[{index}].{amounts}", dict_at(limit, amounts))
-    for field_name, what in (
-        ("defaultMachineType", _MACHINE_TYPE),
-        ("defaultVolumeType", _VOLUME_TYPE),
-    ):
+    for field_name, what in (("defaultMachineType", _MACHINE_TYPE), ("defaultVolumeType", _VOLUME_TYPE)):
         if name := text_at(limit_range, "spec", field_name):
             effect = "clusters that get this default are refused"
             yield NamedType(f"spec.{field_name}", what, name, effect)

@@ -150,8 +150,7 @@ def parse(text: str) -> Expr:
     except (lark.UnexpectedToken, lark.UnexpectedCharacters) as error:
         found = error.token if isinstance(error, lark.UnexpectedToken) else error.char
         raise CompilationError(
-            f"Syntax error at {error.line}:{error.column}: unexpected '{found or '<EOF>'}'",
-            unexpected=str(found),
+            f"Syntax error at {error.line}:{error.column}: unexpected '{found or '<EOF>'}'", unexpected=str(found)
         ) from error
     except ValueError as error:
         raise CompilationError(f"Syntax error: {error}") from error

@@ -10,17 +10,7 @@ from admission.policy.registration.configuration_source import (
     VALIDATING_WEBHOOKS,
 )
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import (
-    Anything,
-    Format,
-    Integer,
-    ListOf,
-    ListType,
-    MapOf,
-    SchemaNode,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Anything, Format, Integer, ListOf, ListType, MapOf, SchemaNode, String, Struct
 
 
 def _struct(required: Mapping[str, SchemaNode], **optional: SchemaNode) -> Struct:

@@ -34,8 +34,7 @@ _CLOCK_BEHIND = metrics.counter(
     "clock. It stays at 0 unless a clock is wrong.",
 )
 _BATCHES = metrics.counter(
-    "quotaapi_admission_batches_total",
-    "Number of quota admission batches that were committed or confirmed.",
+    "quotaapi_admission_batches_total", "Number of quota admission batches that were committed or confirmed."
 )
 _BATCH_SIZE = metrics.histogram(
     "quotaapi_admission_batch_size",
@@ -124,8 +123,7 @@ class BatchProcessor:
                 return
             await self._return_stale(batch)
         raise errors.timeout(
-            f"other replicas kept updating the quota's usage for {self._timeout:g} seconds; nothing was stored",
-            1,
+            f"other replicas kept updating the quota's usage for {self._timeout:g} seconds; nothing was stored", 1
         )
 
     async def offer_turn(self, batch: Batch) -> None:

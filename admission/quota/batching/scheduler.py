@@ -59,10 +59,7 @@ QUEUE_NAME = "admission_quota_controller"
 """The name that kube-apiserver uses for this queue in its metrics."""
 
 _QUEUE_ADDS = metrics.counter(
-    "workqueue_adds_total",
-    "Number of API requests that quota admission added to a batch.",
-    ("name",),
-    stability="BETA",
+    "workqueue_adds_total", "Number of API requests that quota admission added to a batch.", ("name",), stability="BETA"
 ).labels(QUEUE_NAME)
 _QUEUE_DURATION = metrics.histogram(
     "workqueue_queue_duration_seconds",
@@ -72,8 +69,7 @@ _QUEUE_DURATION = metrics.histogram(
     stability="BETA",
 ).labels(QUEUE_NAME)
 _EXPIRED = metrics.counter(
-    "quotaapi_admission_expired_total",
-    "Number of API requests that timed out in the quota admission queue (504).",
+    "quotaapi_admission_expired_total", "Number of API requests that timed out in the quota admission queue (504)."
 )
 
 _LOCK_ORDER = (*sorted(BINDING_PLURALS.values()), "cloudprofiles", "quotas")

@@ -74,10 +74,7 @@ class BudgetEntry:
     @classmethod
     def decode(cls, stored: Mapping[str, Any]) -> "BudgetEntry":
         periods = stored["periods"].items()
-        return cls(
-            stored["uid"],
-            {Period(name): decode_amounts(spent, NanoMillis) for name, spent in periods},
-        )
+        return cls(stored["uid"], {Period(name): decode_amounts(spent, NanoMillis) for name, spent in periods})
 
 
 @valueclass

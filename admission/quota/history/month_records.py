@@ -73,10 +73,7 @@ def encode_days(key: str, days: Sequence[Day], overflow: Collection[date] = ()) 
 
 
 def runs_in(
-    record: Record,
-    first: date,
-    last: date,
-    has_metric: Callable[[str], bool] = lambda _metric: True,
+    record: Record, first: date, last: date, has_metric: Callable[[str], bool] = lambda _metric: True
 ) -> Iterator[Run]:
     """Decodes the days from `first` to `last` inclusive in a record under `~days/`, with only the wanted metrics."""
     for stored in record.object()["runs"]:

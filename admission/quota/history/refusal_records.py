@@ -108,11 +108,7 @@ class Subject:
 
     def encode(self) -> Object:
         causes = [
-            {
-                "lineage": list(map(list, cause.lineage)),
-                "metric": cause.metric,
-                "reason": cause.reason,
-            }
+            {"lineage": list(map(list, cause.lineage)), "metric": cause.metric, "reason": cause.reason}
             for cause in self.causes
         ]
         return {

@@ -44,13 +44,7 @@ from admission.quota.model.line_items import add_items, decode_items
 from admission.quota.model.selection import Selection
 from admission.quota.model.spending import added
 from admission.quota.model.usage import decode
-from apis.garden.storage_keys import (
-    NAMESPACE_LEDGERS,
-    items_key,
-    month_key,
-    namespace_of_ledger,
-    overflow_key,
-)
+from apis.garden.storage_keys import NAMESPACE_LEDGERS, items_key, month_key, namespace_of_ledger, overflow_key
 from apis.meta.storage.record import Header, Record
 from apis.meta.types.units import Nanos
 

@@ -133,9 +133,6 @@ class NamespaceLedger(CountLedger):
         if selection is None or (self.books.is_empty and not (self.count or selection.quotas)):
             return [Delete(self.key)] if self._record is not None else []
         header = Header(
-            encode(self.used) or None,
-            self.count,
-            books=self.books.encode(),
-            items=encode_items(self.items) or None,
+            encode(self.used) or None, self.count, books=self.books.encode(), items=encode_items(self.items) or None
         )
         return [Put(self.key, selection.body, header)]

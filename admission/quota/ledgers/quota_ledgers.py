@@ -34,12 +34,7 @@ class QuotaLedger(SpendingLedger):
     """The ledger for a quota's total usage across all namespaces. It is stored in the same record as the Quota."""
 
     def __init__(
-        self,
-        key: str,
-        record: Record | None,
-        views: ViewCache,
-        dependencies: Dependencies,
-        now_millis: int,
+        self, key: str, record: Record | None, views: ViewCache, dependencies: Dependencies, now_millis: int
     ) -> None:
         if record is None:
             raise InconsistentRecord(f"no quota to charge: {key}")
@@ -168,11 +163,7 @@ def is_left_behind(usage: Record, quota: QuotaView | None) -> bool:
 
 
 def usage_status(
-    stored: Object | None,
-    quota: QuotaView,
-    grants: Grants,
-    spending: Spending,
-    clock: Callable[[], datetime],
+    stored: Object | None, quota: QuotaView, grants: Grants, spending: Spending, clock: Callable[[], datetime]
 ) -> Object:
     """Returns the new status of a QuotaUsage. `stored` is its status before this write."""
     status: Object = {"used": shown(quota.limits, spending.used)}

@@ -104,12 +104,7 @@ class NamespaceSpendingLedger(SpendingLedger):
     """
 
     def __init__(
-        self,
-        key: str,
-        record: Record | None,
-        spare: Record | None,
-        quota: QuotaView | None,
-        now_millis: int,
+        self, key: str, record: Record | None, spare: Record | None, quota: QuotaView | None, now_millis: int
     ) -> None:
         source = record or spare
         header = source.header if source is not None else NO_HEADER

@@ -36,13 +36,7 @@ from dataclasses import field, replace
 from datetime import date, timedelta
 from typing import Any, NamedTuple
 
-from admission.quota.model.line_items import (
-    Items,
-    accrued_items,
-    decode_items,
-    encode_items,
-    items_in_hours,
-)
+from admission.quota.model.line_items import Items, accrued_items, decode_items, encode_items, items_in_hours
 from admission.quota.model.spending import DAY, Spent, accrued, day_of, without_excess_names
 from admission.quota.model.usage import Usage, rate_of
 from apis.meta.types.units import AnyAmount, NanoHours, NanoMillis, Nanos, to_nano_hours
@@ -186,10 +180,7 @@ class Books:
         The last day in the books is still in progress, and only includes the spending up to `at`.
         """
         current = day_of(self.at)
-        for span in (
-            *self.ended,
-            Span(current, current, self.today, self.owners, self.items_today),
-        ):
+        for span in (*self.ended, Span(current, current, self.today, self.owners, self.items_today)):
             start = max(span.first, first)
             length = (min(span.last, last) - start).days + 1
             if length > 0 and (spent := _in_hours(span.daily)):
@@ -228,11 +219,7 @@ class Books:
 
     @classmethod
     def decode(
-        cls,
-        stored: Mapping[str, Any],
-        used: Usage,
-        owners: Owners,
-        running_items: Items[Nanos] | None = None,
+        cls, stored: Mapping[str, Any], used: Usage, owners: Owners, running_items: Items[Nanos] | None = None
     ) -> "Books":
         ended = tuple(map(Span.decode, stored.get("ended", ())))
         today = decode_amounts(stored["today"], NanoMillis)

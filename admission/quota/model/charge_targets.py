@@ -9,12 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from admission.quota.model.views import BindingView, QuotaView
-from apis.garden.storage_keys import (
-    binding_ledger_key,
-    object_key,
-    quota_references_key,
-    split_object_key,
-)
+from apis.garden.storage_keys import binding_ledger_key, object_key, quota_references_key, split_object_key
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 
 NAME_MAX = 253

@@ -23,15 +23,7 @@ from urllib.parse import quote, unquote
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.meta.storage.record import InconsistentRecord, StoredItems
 from apis.meta.types.quantity import NANOS
-from apis.meta.types.units import (
-    ZERO,
-    AnyAmount,
-    NanoHours,
-    NanoMillis,
-    Nanos,
-    spent_during,
-    to_nano_hours,
-)
+from apis.meta.types.units import ZERO, AnyAmount, NanoHours, NanoMillis, Nanos, spent_during, to_nano_hours
 
 MAX_WITH_CLUSTER: Final = 64
 """Once a namespace has this many items running, further ones don't name their cluster, so that Shoots share them."""
@@ -130,10 +122,7 @@ def accrued_items(spent: Items[NanoMillis], running: Items[Nanos], millis: int) 
     for key, (quantity, amount) in sorted(running.items()):
         if _fits(key, summed, MAX_PER_DAY):
             old_quantity, old_amount = summed.get(key, _NOTHING)
-            summed[key] = (
-                old_quantity + spent_during(quantity, millis),
-                old_amount + spent_during(amount, millis),
-            )
+            summed[key] = (old_quantity + spent_during(quantity, millis), old_amount + spent_during(amount, millis))
     return summed
 
 

@@ -102,10 +102,7 @@ def reached_budgets(status: Object | None) -> dict[str, str]:
 
 
 def _condition(
-    before: Object | None,
-    metrics: Sequence[NearMetric | BudgetUse],
-    percent: int,
-    clock: Callable[[], datetime],
+    before: Object | None, metrics: Sequence[NearMetric | BudgetUse], percent: int, clock: Callable[[], datetime]
 ) -> Object:
     value = "False"
     reason = BELOW_THRESHOLD

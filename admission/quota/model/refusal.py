@@ -43,12 +43,7 @@ def exceeded(
 
 
 def spent_budgets(
-    quota: tuple[str, str],
-    budget: QuotaBudget,
-    spending: Spending,
-    asked: Usage,
-    next_steps: NextSteps,
-    currency: str,
+    quota: tuple[str, str], budget: QuotaBudget, spending: Spending, asked: Usage, next_steps: NextSteps, currency: str
 ) -> list[ExhaustedBudget]:
     """Returns the budgets that refuse a request because they are fully spent.
 

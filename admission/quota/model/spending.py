@@ -60,14 +60,7 @@ from admission.quota.model.usage import Usage, decode, rate_of
 from apis.garden.v1beta1.common.metric_names import count_names, is_fixed_name
 from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.storage.record import Header
-from apis.meta.types.units import (
-    ZERO,
-    AnyAmount,
-    NanoHours,
-    NanoMillis,
-    spent_during,
-    to_nano_millis,
-)
+from apis.meta.types.units import ZERO, AnyAmount, NanoHours, NanoMillis, spent_during, to_nano_millis
 from apis.meta.values import Object, valueclass
 
 SECOND: Final = 1000

@@ -35,12 +35,7 @@ from admission.quota.dependencies import NO_KEYS, RequiredKeys
 from admission.quota.ledgers.balances import Balances
 from admission.quota.ledgers.base import HIDDEN
 from admission.quota.ledgers.quota_account import QuotaAccount
-from admission.quota.model.charge_targets import (
-    binding_ledger_of,
-    charge_target,
-    have_distinct_scopes,
-    references_of,
-)
+from admission.quota.model.charge_targets import binding_ledger_of, charge_target, have_distinct_scopes, references_of
 from admission.quota.model.refusal import refusal
 from admission.quota.model.usage import difference
 from admission.quota.model.view_cache import ViewCache
@@ -137,11 +132,7 @@ class BindingChange(ObjectChange):
         kinds = [kind.resource for kind in self._kinds.values() if kind.count_metric in ledger.used]
         names = [name for kind in kinds for name in index.users_of(self.key, kind.plural, MAX_NAMED_USERS)]
         noun = kinds[0].kind.lower() if len(kinds) == 1 else "object"
-        raise InUseError(
-            self._attributes,
-            describe_users(ledger.count, noun, names),
-            meanwhile="accepts no new usage",
-        )
+        raise InUseError(self._attributes, describe_users(ledger.count, noun, names), meanwhile="accepts no new usage")
 
     def _move(self, balances: Balances, *, enter: bool) -> None:
         added = _charged_quotas(balances, self._added)

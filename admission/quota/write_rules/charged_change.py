@@ -204,8 +204,7 @@ class ChargedChange(ObjectChange):
             checked = self._attributes.relied_on.get(CHECKED_BINDINGS)
             if binding.allows_missing and isinstance(checked, set) and binding.uid not in checked:
                 raise errors.timeout(
-                    "the secret binding was created while the request was being processed; nothing was stored",
-                    1,
+                    "the secret binding was created while the request was being processed; nothing was stored", 1
                 )
 
     def _blocked(self, balances: Balances, *, needs_quota: bool) -> str:

@@ -42,12 +42,7 @@ class CorrectedBudget:
     """The change to one quota's sums. `entry` is the part of `wanted` that is possible for the corrected `days`."""
 
     def __init__(
-        self,
-        balances: Balances,
-        namespace: str,
-        quota: QuotaView,
-        wanted: BudgetEntry,
-        days: tuple[date, date],
+        self, balances: Balances, namespace: str, quota: QuotaView, wanted: BudgetEntry, days: tuple[date, date]
     ) -> None:
         self._quota = quota
         self._ledger: SpendingLedger

@@ -38,12 +38,7 @@ from admission.quota.model.books import Owners
 from admission.quota.model.selection import Selection
 from admission.quota.model.spending import added, day_of, millis_of
 from admission.quota.write_rules.change import ObjectChange
-from admission.quota.write_rules.corrected_budgets import (
-    CorrectedBudget,
-    budget_keys,
-    change_status,
-    quota_key,
-)
+from admission.quota.write_rules.corrected_budgets import CorrectedBudget, budget_keys, change_status, quota_key
 from apis.garden.storage_keys import corrected_key, namespace_ledger_key, object_key
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.fields import some_names

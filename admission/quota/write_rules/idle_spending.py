@@ -12,11 +12,7 @@ from admission.quota.history.spending_history import account_of, usage_books
 from admission.quota.ledgers.balances import Balances
 from admission.quota.model.selection import Selection
 from admission.quota.model.views import QuotaView
-from apis.garden.storage_keys import (
-    namespace_ledger_key,
-    retired_spending_key,
-    usage_of_idle_spending,
-)
+from apis.garden.storage_keys import namespace_ledger_key, retired_spending_key, usage_of_idle_spending
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
 

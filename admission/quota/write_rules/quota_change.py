@@ -27,12 +27,7 @@ from admission.quota.ledgers.spending_ledgers import total_header, total_spendin
 from admission.quota.model.charge_targets import references_of
 from admission.quota.model.views import is_shortened, lifetime_of, quota_view
 from admission.quota.write_rules.change import ObjectChange
-from admission.quota.write_rules.protection import (
-    GRANTS,
-    MAX_NAMED_USERS,
-    describe_users,
-    ends_protection,
-)
+from admission.quota.write_rules.protection import GRANTS, MAX_NAMED_USERS, describe_users, ends_protection
 from admission.quota.write_rules.quota_move import QuotaMove
 from admission.quota.write_rules.readiness import NOT_JUDGED, PROGRESSING, set_conditions
 from apis.garden.storage_keys import SELECTORS, pending_lifetime_key

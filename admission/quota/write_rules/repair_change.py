@@ -17,9 +17,7 @@ from admission.quota.ledgers.balances import Balances
 from admission.quota.model.line_items import Items
 from admission.quota.model.selection import Selection
 from admission.quota.model.usage import Usage
-from apis.garden.storage_keys import (
-    namespace_of_ledger,
-)
+from apis.garden.storage_keys import namespace_of_ledger
 from apis.meta.storage.record import Grants, InconsistentRecord, Record
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.units import Nanos

@@ -110,11 +110,7 @@ def _machines(ranges: list[LimitRange]) -> tuple[list[Found], list[Found]]:
 
 
 def _amounts(
-    ranges: list[LimitRange],
-    limit_type: str,
-    name: str,
-    metric: str,
-    whole: Callable[[int], int | None],
+    ranges: list[LimitRange], limit_type: str, name: str, metric: str, whole: Callable[[int], int | None]
 ) -> list[Found]:
     """Collects one setting, such as the `default` for a metric, from each ShootLimitRange that has it.
 

@@ -10,11 +10,7 @@ from typing import Any
 
 from admission.quota.model.line_items import Items, LineItem
 from admission.shoots.prices.demand import TypeName, demand_of
-from admission.shoots.prices.metric_evaluators import (
-    Machine,
-    add_machines,
-    add_shoot,
-)
+from admission.shoots.prices.metric_evaluators import Machine, add_machines, add_shoot
 from admission.shoots.prices.price_lists import ProfilePrices, of_record
 from admission.shoots.prices.pricing import Pricing
 from apis.garden.v1beta1.common.metric_names import format_of
@@ -46,10 +42,7 @@ class ShootCharge:
     def line_items(self, cluster: str) -> Items[Nanos]:
         """Returns the line items for the shoot's machine and volume types. `cluster` is its `NAMESPACE/NAME`."""
         return {
-            item._replace(cluster=cluster).encode(): (
-                quantity,
-                Nanos(quantity * item.per_hour // item.per),
-            )
+            item._replace(cluster=cluster).encode(): (quantity, Nanos(quantity * item.per_hour // item.per))
             for item, quantity in self.quantities.items()
         }
 
@@ -74,11 +67,7 @@ class ShootUsage:
 
 
 def charge(
-    shoot: Object,
-    profile: Record | None,
-    stored_prices: Mapping[str, Any] | None = None,
-    *,
-    as_admitted: bool = False,
+    shoot: Object, profile: Record | None, stored_prices: Mapping[str, Any] | None = None, *, as_admitted: bool = False
 ) -> ShootCharge:
     """Computes the amounts that a shoot counts against quotas. Raises TypesNotOffered if it uses machine or
     volume types that aren't available.
@@ -133,9 +122,12 @@ def requests_and_limits(
         high: dict[str, Nanos] = {}
         single: dict[str, Nanos] = {}
         for totals, count in (
-            (low, pool.minimum), (requests, pool.minimum),
-            (high, pool.maximum), (limits, pool.maximum), (single, 1),
-        ):  # fmt: skip
+            (low, pool.minimum),
+            (requests, pool.minimum),
+            (high, pool.maximum),
+            (limits, pool.maximum),
+            (single, 1),
+        ):
             add_machines(totals, machine, count)
         workers.append(ResourceUsage(low, high))
         machines.append(ResourceUsage(single, single))

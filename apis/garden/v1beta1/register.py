@@ -58,18 +58,10 @@ BY_KIND: dict[str, Resource] = {resource.kind: resource for resource in RESOURCE
 USAGE_OF_QUOTA = Subresource(usagereport.SUBRESOURCE, USAGE_REPORT.list_kind, query=USAGE_REPORT.list_parameters)
 BILL_OF_QUOTA = Subresource(bill.SUBRESOURCE, BILL.list_kind, query=BILL.list_parameters)
 REFUSALS_OF_QUOTA = Subresource(REFUSAL.plural, REFUSAL.list_kind, query=REFUSAL.list_parameters)
-REQUESTS_OF_QUOTA = Subresource(
-    "requests",
-    QUOTA_REQUEST.list_kind,
-    query=NAMESPACE_PARAMETER | page_parameters(),
-)
+REQUESTS_OF_QUOTA = Subresource("requests", QUOTA_REQUEST.list_kind, query=NAMESPACE_PARAMETER | page_parameters())
 _APPROVAL = Subresource("approval", quotadecision.KIND, quotadecision.DECISION.declaration, ("update", "patch"))
 _HEARTBEAT = Subresource(
-    heartbeat.SUBRESOURCE,
-    heartbeat.KIND,
-    heartbeat.HEARTBEAT.declaration,
-    ("update",),
-    returns_parent=False,
+    heartbeat.SUBRESOURCE, heartbeat.KIND, heartbeat.HEARTBEAT.declaration, ("update",), returns_parent=False
 )
 
 API_GROUP = ApiGroup(

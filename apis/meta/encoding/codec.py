@@ -50,7 +50,7 @@ __all__ = [
     "encode_sorted",
     "encode_yaml",
     "json_type",
-]  # fmt: skip
+]
 
 _ENCODABLE_DEPTH = 254
 """The maximum nesting depth that orjson can encode. A unit test verifies this number."""

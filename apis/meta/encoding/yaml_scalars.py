@@ -50,9 +50,12 @@ def resolve(text: str) -> Any:
 
 
 _TYPES: dict[str, tuple[type, ...]] = {
-    "bool": (bool,), "int": (int,), "float": (float, int), "null": (type(None),),
+    "bool": (bool,),
+    "int": (int,),
+    "float": (float, int),
+    "null": (type(None),),
     "timestamp": (str,),
-}  # fmt: skip
+}
 
 
 def resolve_tagged(tag: str | None, text: str) -> Any:

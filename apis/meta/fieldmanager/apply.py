@@ -18,12 +18,7 @@ from typing import Any, Final
 
 from apis.meta import errors
 from apis.meta.encoding import codec
-from apis.meta.fieldmanager.conflicts import (
-    ConflictsError,
-    conflict_status,
-    raise_conflicts,
-    without_fields,
-)
+from apis.meta.fieldmanager.conflicts import ConflictsError, conflict_status, raise_conflicts, without_fields
 from apis.meta.fieldmanager.managed_fields import APPLY, Entries, identity, in_order, timeless
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater, untracked
 from apis.meta.resource import Resource

@@ -27,9 +27,14 @@ ANCIENT: Final = "ancient-changes"
 MAX_MANAGER_BYTES: Final = 128
 
 _TYPES: Final[dict[str, type]] = {
-    "manager": str, "operation": str, "apiVersion": str, "time": str, "fieldsType": str,
-    "fieldsV1": dict, "subresource": str,
-}  # fmt: skip
+    "manager": str,
+    "operation": str,
+    "apiVersion": str,
+    "time": str,
+    "fieldsType": str,
+    "fieldsV1": dict,
+    "subresource": str,
+}
 
 
 def default_field_manager(field_manager: str, user_agent: str) -> str:
@@ -164,11 +169,7 @@ def _decode_entry(item: Any) -> Entry:
         or len(subresource) > names.MAX_SUBDOMAIN
     ):
         raise ValueError("the entry is invalid")
-    entry: Entry = {
-        "manager": manager,
-        "operation": given["operation"],
-        "apiVersion": given["apiVersion"],
-    }
+    entry: Entry = {"manager": manager, "operation": given["operation"], "apiVersion": given["apiVersion"]}
     if given.get("time"):
         entry["time"] = format_rfc3339(parse_rfc3339(given["time"]))
     entry["fieldsType"] = "FieldsV1"

@@ -69,14 +69,7 @@ class ManagedFieldsUpdater:
         return in_order(self._joined(entries, added)) if entries else [added]
 
     def updated(
-        self,
-        new: Object,
-        old: Object,
-        *,
-        manager: str,
-        timestamp: str,
-        subresource: str = "",
-        given: Any = ABSENT,
+        self, new: Object, old: Object, *, manager: str, timestamp: str, subresource: str = "", given: Any = ABSENT
     ) -> Entries:
         """Returns the managedFields entries for an update from `old` to `new`. If nothing changed, these are
         the stored entries.
@@ -122,11 +115,7 @@ class ManagedFieldsUpdater:
         return [self.entry(BEFORE_APPLY, UPDATE, subresource=subresource, time=timestamp, fields=fields)]
 
     def entry(self, manager: str, operation: str, *, subresource: str, time: str | None, fields: FieldSet) -> Entry:
-        entry: Entry = {
-            "manager": manager or "unknown",
-            "operation": operation,
-            "apiVersion": self.api_version,
-        }
+        entry: Entry = {"manager": manager or "unknown", "operation": operation, "apiVersion": self.api_version}
         if time is not None:
             entry["time"] = time
         entry["fieldsType"] = "FieldsV1"

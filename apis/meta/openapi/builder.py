@@ -6,21 +6,8 @@ from typing import Any, Final
 
 from apis.meta.api_group import Subresource
 from apis.meta.openapi import metav1, operations, parameters
-from apis.meta.openapi.operations import (
-    JSON,
-    YAML,
-    OpenAPIOperation,
-    definition_name,
-)
-from apis.meta.openapi.schemas import (
-    META,
-    V2,
-    V3,
-    OpenApiVersion,
-    Ref,
-    preserves_unknown,
-    schema_of,
-)
+from apis.meta.openapi.operations import JSON, YAML, OpenAPIOperation, definition_name
+from apis.meta.openapi.schemas import META, V2, V3, OpenApiVersion, Ref, preserves_unknown, schema_of
 from apis.meta.resource import Resource
 from apis.meta.schema.structural import ListOf, Struct
 from apis.meta.values import Object

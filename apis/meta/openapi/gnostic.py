@@ -114,9 +114,7 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[int, Encoder]]]] = {
     "Info": {"title": (1, _string), "version": (2, _string), "description": (3, _string)},
     "PathItem": {
         method: (number, _message("Operation"))
-        for number, method in enumerate(
-            ("get", "put", "post", "delete", "options", "head", "patch"), start=2
-        )
+        for number, method in enumerate(("get", "put", "post", "delete", "options", "head", "patch"), start=2)
     },
     "Operation": {
         "tags": (1, _TEXTS),
@@ -125,9 +123,7 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[int, Encoder]]]] = {
         "produces": (6, _TEXTS),
         "consumes": (7, _TEXTS),
         "parameters": (8, _each(_parameter)),
-        "responses": (
-            9, _within(1, encoder=_named(_within(1, encoder=_message("Response")))),
-        ),
+        "responses": (9, _within(1, encoder=_named(_within(1, encoder=_message("Response"))))),
         "schemes": (10, _TEXTS),
     },
     "BodyParameter": {
@@ -172,7 +168,7 @@ _FIELDS: Final[Mapping[str, Mapping[str, tuple[int, Encoder]]]] = {
         "items": (23, _within(1, encoder=_SCHEMA)),
         "properties": (25, _SCHEMAS),
     },
-}  # fmt: skip
+}
 
 _EXTENSIONS: Final[Mapping[str, int]] = {"Operation": 13, "Schema": 31}
 """Maps each message name to the number of the field that contains its `x-` extensions."""

@@ -4,17 +4,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from apis.meta.openapi.schemas import INT_OR_STRING, META, QUANTITY, OpenApiVersion, Ref, schema_of
-from apis.meta.schema.structural import (
-    Anything,
-    Boolean,
-    Integer,
-    ListOf,
-    ListType,
-    MapOf,
-    SchemaNode,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Anything, Boolean, Integer, ListOf, ListType, MapOf, SchemaNode, String, Struct
 from apis.meta.values import Object
 
 API_VERSION: Final = String(
@@ -88,17 +78,14 @@ _OBJECT_META = Struct(
             doc="The number of seconds for graceful termination of a deleted object. Read-only."
         ),
         "labels": MapOf(
-            doc="Keys and values for organising and selecting objects.",
-            values=String(doc="The value of a label."),
+            doc="Keys and values for organising and selecting objects.", values=String(doc="The value of a label.")
         ),
         "annotations": MapOf(
             doc="Arbitrary metadata that tools store with an object. It cannot be used for selection.",
             values=String(doc="The value of an annotation."),
         ),
         "finalizers": _strings(
-            "Components that must clean up before the object is removed.",
-            "The name of a finalizer.",
-            ListType.SET,
+            "Components that must clean up before the object is removed.", "The name of a finalizer.", ListType.SET
         ),
         "ownerReferences": ListOf(
             doc="The owners of this object. When all of them are deleted, it is garbage-collected.",
@@ -158,10 +145,7 @@ _STATUS_CAUSE = Struct(
 
 _PRECONDITIONS = Struct(
     doc="Conditions that must hold for the object to be deleted.",
-    fields={
-        "uid": String(doc="The required UID."),
-        "resourceVersion": String(doc="The required resourceVersion."),
-    },
+    fields={"uid": String(doc="The required UID."), "resourceVersion": String(doc="The required resourceVersion.")},
 )
 
 _DELETE_OPTIONS = Struct(
@@ -170,8 +154,7 @@ _DELETE_OPTIONS = Struct(
         **_TYPE_META,
         "gracePeriodSeconds": Integer(doc="The number of seconds before the object is deleted; 0: immediately."),
         "preconditions": Ref(
-            doc="Conditions that must hold. If they do not, the response is a 409.",
-            name=f"{META}Preconditions",
+            doc="Conditions that must hold. If they do not, the response is a 409.", name=f"{META}Preconditions"
         ),
         "orphanDependents": Boolean(doc="Deprecated; use propagationPolicy."),
         "propagationPolicy": String(
@@ -286,10 +269,7 @@ def definitions(dialect: OpenApiVersion) -> dict[str, Object]:
         either: Object = {"type": "string", "format": "int-or-string"}
     else:
         number = {"oneOf": [{"type": "string"}, {"type": "number"}]}
-        either = {
-            "format": "int-or-string",
-            "oneOf": [{"type": "integer"}, {"type": "string"}],
-        }
+        either = {"format": "int-or-string", "oneOf": [{"type": "integer"}, {"type": "string"}]}
     found[QUANTITY] = {"description": _QUANTITY_DOC, **number}
     found[INT_OR_STRING] = {"description": _INT_OR_STRING_DOC, **either}
     return found

@@ -130,12 +130,7 @@ def _prefix(resource: Resource) -> str:
 
 
 def _operation(
-    resource: Resource,
-    action: str,
-    path: str,
-    *,
-    id_suffix: str,
-    patches: tuple[str, ...] = (),
+    resource: Resource, action: str, path: str, *, id_suffix: str, patches: tuple[str, ...] = ()
 ) -> OpenAPIOperation:
     kind = definition_name(resource, resource.kind)
     body = {

@@ -27,8 +27,7 @@ def conditions(doc: str) -> ListOf:
                 max_length=316,
             ),
             "status": String(
-                doc="The status of the condition: `True`, `False` or `Unknown`.",
-                enum=("True", "False", "Unknown"),
+                doc="The status of the condition: `True`, `False` or `Unknown`.", enum=("True", "False", "Unknown")
             ),
             "observedGeneration": Integer(doc="The metadata.generation that the condition is based on.", minimum=0),
             "lastTransitionTime": String(doc="The time at which the status last changed.", format=Format.DATE_TIME),

@@ -7,15 +7,7 @@ from collections.abc import Callable
 from copy import deepcopy
 from typing import Any
 
-from apis.meta.schema.structural import (
-    ABSENT,
-    Integer,
-    ListOf,
-    MapOf,
-    QuantityText,
-    SchemaNode,
-    Struct,
-)
+from apis.meta.schema.structural import ABSENT, Integer, ListOf, MapOf, QuantityText, SchemaNode, Struct
 from apis.meta.types import quantity
 
 Defaulter = Callable[[Any], Any]

@@ -10,17 +10,7 @@ from typing import Any, Final
 from apis.meta import field_errors
 from apis.meta.encoding import codec
 from apis.meta.field_errors import MAX_ERRORS, ErrorType, FieldError
-from apis.meta.schema.structural import (
-    Anything,
-    Boolean,
-    Integer,
-    ListOf,
-    ListType,
-    MapOf,
-    SchemaNode,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Anything, Boolean, Integer, ListOf, ListType, MapOf, SchemaNode, String, Struct
 from apis.meta.types.names import dns1123_label, dns1123_subdomain, label_key, label_value
 
 _OWNER_REFERENCE: Final = Struct(
@@ -67,11 +57,7 @@ MAX_ANNOTATIONS_BYTES: Final = 256 * 1024
 
 
 def validate_object_meta(
-    metadata: Mapping[str, Any],
-    *,
-    namespaced: bool,
-    path: str = "metadata",
-    old: Mapping[str, Any] | None = None,
+    metadata: Mapping[str, Any], *, namespaced: bool, path: str = "metadata", old: Mapping[str, Any] | None = None
 ) -> list[FieldError]:
     """Validates an object's metadata. Its fields must already be known to have the right types.
 

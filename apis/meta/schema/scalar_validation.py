@@ -6,15 +6,7 @@ from typing import Any
 
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
-from apis.meta.schema.structural import (
-    Boolean,
-    Format,
-    Integer,
-    IntOrString,
-    QuantityText,
-    SchemaNode,
-    String,
-)
+from apis.meta.schema.structural import Boolean, Format, Integer, IntOrString, QuantityText, SchemaNode, String
 from apis.meta.types import names, quantity, times
 
 Check = Callable[[Any, str, str, list[FieldError]], None]
@@ -31,9 +23,14 @@ enough to be parsed again.
 """
 
 _JSON_TYPES: dict[type, str] = {
-    str: "string", int: "integer", float: "number", bool: "boolean",
-    list: "array", dict: "object", type(None): "null",
-}  # fmt: skip
+    str: "string",
+    int: "integer",
+    float: "number",
+    bool: "boolean",
+    list: "array",
+    dict: "object",
+    type(None): "null",
+}
 
 
 def scalar_check(node: SchemaNode) -> Check | None:

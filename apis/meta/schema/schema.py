@@ -41,22 +41,10 @@ class Schema:
     It covers all top-level fields except `metadata`, which is handled by `object_meta` and the registry.
     """
 
-    __slots__ = (
-        "_check",
-        "_compare",
-        "_default",
-        "_find",
-        "_find_by_case",
-        "_prune",
-        "declaration",
-    )
+    __slots__ = ("_check", "_compare", "_default", "_find", "_find_by_case", "_prune", "declaration")
 
     def __init__(self, declaration: Struct) -> None:
-        whole = Struct(
-            fields={**_TYPE_META, **declaration.fields},
-            required=declaration.required,
-            doc=declaration.doc,
-        )
+        whole = Struct(fields={**_TYPE_META, **declaration.fields}, required=declaration.required, doc=declaration.doc)
         self.declaration = declaration
         self._prune: Pruner = prune_struct(whole, also_known=_METADATA, root=True)
         self._find = compile_finder(whole, by_resemblance, root=True)

@@ -100,17 +100,7 @@ class Header:
 
 NO_HEADER = Header()
 
-HEADER_FIELDS = (
-    "charge",
-    "count",
-    "prices",
-    "grants",
-    "spending",
-    "books",
-    "items",
-    "base",
-    "booking",
-)
+HEADER_FIELDS = ("charge", "count", "prices", "grants", "spending", "books", "items", "base", "booking")
 """The names of the Header fields, in the order of the constructor's arguments."""
 
 UNIQUE_HEADER_MARK = b'"at":'

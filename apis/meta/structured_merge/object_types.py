@@ -93,12 +93,7 @@ class ObjectType:
             removed[at] = removals
 
     def compare_fields(
-        self,
-        old: Mapping[str, Any],
-        new: Mapping[str, Any],
-        *,
-        changed: FieldSet,
-        removed: FieldSet,
+        self, old: Mapping[str, Any], new: Mapping[str, Any], *, changed: FieldSet, removed: FieldSet
     ) -> None:
         owners = self._owners
         others = self._others

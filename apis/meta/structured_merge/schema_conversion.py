@@ -115,9 +115,6 @@ _SCALAR: Final = LeafType(scalar_error)
 _QUANTITY: Final = LeafType(scalar_error, quote_quantity)
 
 METADATA: Final = ObjectType(
-    {
-        **{name: compile_type(node) for name, node in OBJECT_META.fields.items()},
-        "ownerReferences": _owner_references(),
-    },
+    {**{name: compile_type(node) for name, node in OBJECT_META.fields.items()}, "ownerReferences": _owner_references()},
     ignored=SYSTEM_FIELDS,
 )

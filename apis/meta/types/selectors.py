@@ -11,13 +11,7 @@ from typing import Any, Final, NoReturn
 
 from apis.meta import field_errors
 from apis.meta.types import names
-from apis.meta.types.requirements import (
-    Matcher,
-    Requirement,
-    field_matcher,
-    is_int64,
-    label_matcher,
-)
+from apis.meta.types.requirements import Matcher, Requirement, field_matcher, is_int64, label_matcher
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +63,7 @@ class LabelSelector:
         return self.text
 
 
-_OBJECT_OPERATORS: Final = {
-    "In": "in",
-    "NotIn": "notin",
-    "Exists": "exists",
-    "DoesNotExist": "!",
-}
+_OBJECT_OPERATORS: Final = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!"}
 
 
 def label_selector_object(text: str) -> dict[str, Any]:

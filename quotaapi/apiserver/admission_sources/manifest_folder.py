@@ -30,12 +30,7 @@ from admission.policy.registration.configuration_source import (
 from apis.meta import metrics
 from apis.meta.resource import Resource
 from apis.meta.values import Object
-from quotaapi.apiserver.admission_sources.manifests import (
-    NAMESPACE,
-    ManifestError,
-    Manifests,
-    parse_manifests,
-)
+from quotaapi.apiserver.admission_sources.manifests import NAMESPACE, ManifestError, Manifests, parse_manifests
 from quotaapi.apiserver.options.config_file import ConfigFileError
 
 _log = logging.getLogger(__name__)

@@ -17,13 +17,7 @@ from typing import Any, Final
 
 from admission.policy.registration.configuration_rules import configuration_errors, unmatched_rules
 from admission.policy.registration.configuration_schemas import SCHEMAS
-from admission.policy.registration.configuration_source import (
-    API_VERSION,
-    KINDS,
-    POLICIES,
-    POLICY_BINDINGS,
-    ParamKind,
-)
+from admission.policy.registration.configuration_source import API_VERSION, KINDS, POLICIES, POLICY_BINDINGS, ParamKind
 from apis.meta.encoding import codec
 from apis.meta.resource import Resource
 from apis.meta.schema.object_meta import OBJECT_META

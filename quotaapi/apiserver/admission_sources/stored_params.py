@@ -7,12 +7,7 @@ server watch itself.
 from collections.abc import Iterable, Mapping
 
 from admission.parsed_records import ParsedRecords
-from admission.policy.registration.configuration_source import (
-    Changed,
-    ConfigurationSource,
-    ParamKind,
-    Params,
-)
+from admission.policy.registration.configuration_source import Changed, ConfigurationSource, ParamKind, Params
 from apis.meta.resource import Resource
 from apis.meta.storage.keys import resource_prefix
 from apis.meta.values import Object

@@ -129,10 +129,7 @@ class ClusterAuthenticationWatcher:
     """
 
     def __init__(
-        self,
-        client: KubeClient,
-        health: KubeApiserverHealth,
-        changed: Callable[[ClusterAuthenticationInfo], None],
+        self, client: KubeClient, health: KubeApiserverHealth, changed: Callable[[ClusterAuthenticationInfo], None]
     ) -> None:
         self.informer = Informer(
             client,

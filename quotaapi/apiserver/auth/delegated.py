@@ -13,18 +13,10 @@ from quotaapi.apiserver.auth.cluster_authentication_info import (
     ClusterAuthenticationInfo,
     ClusterAuthenticationWatcher,
 )
-from quotaapi.apiserver.auth.interface import (
-    NO_CERTIFICATE,
-    AccessControl,
-    Authenticator,
-    Credentials,
-)
+from quotaapi.apiserver.auth.interface import NO_CERTIFICATE, AccessControl, Authenticator, Credentials
 from quotaapi.apiserver.auth.peer_certificates import ClientCertificateAuthenticator, PeerVerifier
 from quotaapi.apiserver.auth.request_header import RequestHeaderAuthenticator
-from quotaapi.apiserver.auth.subject_access_review import (
-    ClusterReferenceChecker,
-    SubjectAccessReviewAuthorizer,
-)
+from quotaapi.apiserver.auth.subject_access_review import ClusterReferenceChecker, SubjectAccessReviewAuthorizer
 from quotaapi.apiserver.auth.token_file import TokenFileAuthenticator
 from quotaapi.apiserver.auth.token_review import TokenReviewAuthenticator
 from quotaapi.apiserver.certificates.authorities import Authorities
@@ -100,14 +92,8 @@ class DelegatedAuth:
             references=ClusterReferenceChecker(authorizer, api, **timing),
             namespaces=namespaces,
             identify=self._peers.of_request,
-            checks={
-                "authentication-configuration": info.check,
-                "namespaces": namespaces.check,
-            },
-            running={
-                "authentication configuration": info.informer.run,
-                "namespaces": namespaces.informer.run,
-            },
+            checks={"authentication-configuration": info.check, "namespaces": namespaces.check},
+            running={"authentication configuration": info.informer.run, "namespaces": namespaces.informer.run},
         )
 
     def _authenticators(

@@ -98,10 +98,7 @@ class Authorizer(Protocol):
 
 
 def authenticated(
-    name: str,
-    groups: tuple[str, ...],
-    uid: str = "",
-    extra: Mapping[str, tuple[str, ...]] | None = None,
+    name: str, groups: tuple[str, ...], uid: str = "", extra: Mapping[str, tuple[str, ...]] | None = None
 ) -> UserInfo:
     """Builds the UserInfo of an authenticated user, adding the `system:authenticated` group.
 

@@ -20,13 +20,7 @@ from cachetools import LRUCache
 from apis.meta import metrics
 from apis.meta.user import UserInfo
 from apis.meta.values import valueclass
-from quotaapi.apiserver.auth.interface import (
-    NO_CERTIFICATE,
-    Credentials,
-    PeerIdentity,
-    Subject,
-    authenticated,
-)
+from quotaapi.apiserver.auth.interface import NO_CERTIFICATE, Credentials, PeerIdentity, Subject, authenticated
 from quotaapi.apiserver.certificates.authorities import Authorities, UntrustedCertificate
 
 _log = logging.getLogger(__name__)

@@ -83,8 +83,9 @@ class RequestHeaderAuthenticator:
             _log.warning(
                 "the front proxy's certificate of CN %r is refused: "
                 "kube-apiserver's --requestheader-allowed-names has only %s",
-                name, ", ".join(sorted(names.allowed_names)),
-            )  # fmt: skip
+                name,
+                ", ".join(sorted(names.allowed_names)),
+            )
 
 
 def _first(headers: MultiMapping[str], names: Sequence[str]) -> str:

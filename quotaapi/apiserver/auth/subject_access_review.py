@@ -52,13 +52,7 @@ class Review:
 class SubjectAccessReviewAuthorizer:
     """An authorizer that sends SubjectAccessReviews to kube-apiserver and briefly caches the decisions."""
 
-    def __init__(
-        self,
-        api: KubeApi,
-        *,
-        monotonic: Callable[[], float],
-        spawn: Callable[..., object],
-    ) -> None:
+    def __init__(self, api: KubeApi, *, monotonic: Callable[[], float], spawn: Callable[..., object]) -> None:
         self._api = api
         self._decisions = ReviewCache[Review, Decision](
             _ttl_seconds, size=CACHED_DECISIONS, monotonic=monotonic, spawn=spawn, weight_of=_weight
@@ -168,8 +162,4 @@ def _body_of(review: Review) -> Object:
         names = ("group", "version", "resource", "subresource", "namespace", "name")
         attributes = {name: value for name, value in zip(names, review.target, strict=True) if value}
         spec["resourceAttributes"] = {"verb": review.verb, **attributes}
-    return {
-        "apiVersion": "authorization.k8s.io/v1",
-        "kind": "SubjectAccessReview",
-        "spec": spec,
-    }
+    return {"apiVersion": "authorization.k8s.io/v1", "kind": "SubjectAccessReview", "spec": spec}

@@ -22,10 +22,7 @@ class TokenReviewAuthenticator:
     def __init__(self, api: KubeApi, *, monotonic: Callable[[], float], spawn: Callable[..., object]) -> None:
         self._api = api
         self._reviews = ReviewCache[bytes, UserInfo | None](
-            lambda _token: TTL_SECONDS,
-            size=CACHED_TOKENS,
-            monotonic=monotonic,
-            spawn=spawn,
+            lambda _token: TTL_SECONDS, size=CACHED_TOKENS, monotonic=monotonic, spawn=spawn
         )
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:
@@ -40,11 +37,7 @@ class TokenReviewAuthenticator:
         return user
 
     async def _review(self, token: str) -> UserInfo | None:
-        body = {
-            "apiVersion": "authentication.k8s.io/v1",
-            "kind": "TokenReview",
-            "spec": {"token": token},
-        }
+        body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": {"token": token}}
         status = await self._api.review(PATH, body)
         return _user(status) if status.get("authenticated") is True else None
 

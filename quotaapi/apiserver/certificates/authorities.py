@@ -8,13 +8,7 @@ from datetime import datetime
 from cryptography import x509
 from cryptography.hazmat.primitives import serialization
 from cryptography.x509.oid import ExtendedKeyUsageOID
-from cryptography.x509.verification import (
-    Criticality,
-    ExtensionPolicy,
-    PolicyBuilder,
-    Store,
-    VerificationError,
-)
+from cryptography.x509.verification import Criticality, ExtensionPolicy, PolicyBuilder, Store, VerificationError
 
 from quotaapi.apiserver.certificates import fallback_verifier
 from quotaapi.apiserver.certificates.fallback_verifier import MALFORMED, is_for, may_sign
@@ -52,10 +46,7 @@ class Authorities:
         return True
 
     def verify(
-        self,
-        chain: Sequence[bytes],
-        now: datetime,
-        purpose: x509.ObjectIdentifier = ExtendedKeyUsageOID.CLIENT_AUTH,
+        self, chain: Sequence[bytes], now: datetime, purpose: x509.ObjectIdentifier = ExtendedKeyUsageOID.CLIENT_AUTH
     ) -> datetime:
         """Verifies a certificate chain and returns its earliest expiry time.
 
@@ -79,11 +70,7 @@ class Authorities:
 
 
 def _valid_until(
-    leaf: x509.Certificate,
-    sent: list[x509.Certificate],
-    store: Store,
-    now: datetime,
-    purpose: x509.ObjectIdentifier,
+    leaf: x509.Certificate, sent: list[x509.Certificate], store: Store, now: datetime, purpose: x509.ObjectIdentifier
 ) -> datetime:
     verifier = (
         PolicyBuilder()

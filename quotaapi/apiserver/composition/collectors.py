@@ -14,15 +14,11 @@ from quotaapi.apiserver.composition.storage_backend import Storage
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 
 _BUILD_INFO = metrics.sampled(
-    "quotaapi_build_info",
-    "Always 1. The label is the server's version.",
-    ("version",),
-    stability="BETA",
+    "quotaapi_build_info", "Always 1. The label is the server's version.", ("version",), stability="BETA"
 )
 _READY = metrics.sampled("quotaapi_ready", "1 if /readyz succeeds.", stability="BETA")
 _WRITES_RUNNING = metrics.sampled(
-    "quotaapi_writes_running",
-    "Number of mutating requests in progress, including those whose client has disconnected.",
+    "quotaapi_writes_running", "Number of mutating requests in progress, including those whose client has disconnected."
 )
 _CERTIFICATE_EXPIRES = metrics.sampled(
     "quotaapi_serving_certificate_expiration_timestamp_seconds",
@@ -59,9 +55,7 @@ _STORAGE_SIZE = metrics.sampled(
     stability="STABLE",
 )
 _ETCD_SIZE_LIMIT = metrics.sampled(
-    "quotaapi_etcd_size_limit_bytes",
-    "etcd's `--quota-backend-bytes`, if it is known.",
-    stability="BETA",
+    "quotaapi_etcd_size_limit_bytes", "etcd's `--quota-backend-bytes`, if it is known.", stability="BETA"
 )
 _TXNS = metrics.sampled("quotaapi_etcd_txns_total", "Number of transactions sent to etcd.")
 _OPERATIONS = metrics.sampled("quotaapi_etcd_operations_total", "Number of put and delete operations sent to etcd.")
@@ -74,28 +68,23 @@ _TXN_CONFLICTS = metrics.sampled(
     "Number of changes and batches that were not committed because a key that they depend on had changed.",
 )
 _FAILED_COMPARES = metrics.sampled(
-    "quotaapi_etcd_failed_compares_total",
-    "Number of transactions that etcd did not apply because a compare failed.",
+    "quotaapi_etcd_failed_compares_total", "Number of transactions that etcd did not apply because a compare failed."
 )
 _LOST_ANSWERS = metrics.sampled("quotaapi_etcd_lost_answers_total", "Number of transactions whose response was lost.")
 _TXNS_WAITING = metrics.sampled(
     "quotaapi_etcd_waiting", "Number of changes and batches waiting for the next transaction."
 )
 _ETCD_FAILURES = metrics.sampled(
-    "quotaapi_etcd_call_failures_total",
-    "Number of requests that an etcd member did not respond to.",
+    "quotaapi_etcd_call_failures_total", "Number of requests that an etcd member did not respond to."
 )
 _ENDPOINTS_ASIDE = metrics.sampled(
-    "quotaapi_etcd_endpoints_aside",
-    "Number of etcd endpoints that are being avoided after a failure.",
+    "quotaapi_etcd_endpoints_aside", "Number of etcd endpoints that are being avoided after a failure."
 )
 _CACHE_SYNCED = metrics.sampled("quotaapi_cache_synced", "1 if the watch cache has synced.")
 _CACHE_REVISION = metrics.sampled("quotaapi_cache_revision", "The etcd revision that the watch cache has reached.")
 _CACHE_LOADS = metrics.sampled("quotaapi_cache_loads_total", "Number of times that the watch cache was fully loaded.")
 _CACHE_EVENTS = metrics.sampled(
-    "quotaapi_cache_events",
-    "Number of events kept in memory so that watches can resume.",
-    ("resource",),
+    "quotaapi_cache_events", "Number of events kept in memory so that watches can resume.", ("resource",)
 )
 _RESOURCE_OBJECTS = metrics.sampled("apiserver_resource_objects", "Number of stored objects.", ("group", "resource"))
 _STORAGE_OBJECTS = metrics.sampled(

@@ -47,10 +47,7 @@ class EtcdHealthCheck:
 
 
 def health_checks(
-    storage: Storage,
-    etcd: EtcdHealthCheck,
-    cluster: Mapping[str, Callable[[], str]],
-    shutting_down: asyncio.Event,
+    storage: Storage, etcd: EtcdHealthCheck, cluster: Mapping[str, Callable[[], str]], shutting_down: asyncio.Event
 ) -> Groups:
     stack = storage.stack
     space = storage.store.space_alarm
@@ -68,13 +65,7 @@ def health_checks(
 
     return {
         "livez": {"ping": alive},
-        "readyz": {
-            "ping": alive,
-            "etcd": etcd.check,
-            "watch-cache": watch_cache,
-            **cluster,
-            "shutdown": shutdown,
-        },
+        "readyz": {"ping": alive, "etcd": etcd.check, "watch-cache": watch_cache, **cluster, "shutdown": shutdown},
         # "etcd-space" is not in /readyz, since reads still work with a full etcd.
         "healthz": {"ping": alive, "etcd": etcd.check, "etcd-space": etcd_space},
     }

@@ -23,11 +23,7 @@ from datetime import datetime
 from apis.meta.api_group import ApiGroup
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.dynamic_certificates import keep_reloading
-from quotaapi.apiserver.composition.secure_serving import (
-    ClusterTasks,
-    keep_renewing,
-    write_admin_kubeconfig,
-)
+from quotaapi.apiserver.composition.secure_serving import ClusterTasks, keep_renewing, write_admin_kubeconfig
 from quotaapi.apiserver.composition.server import Implementation, Server, build, build_handler
 from quotaapi.apiserver.composition.storage_backend import Storage, build_storage
 from quotaapi.apiserver.composition.store_id_keeper import StoreIdKeeper

@@ -62,11 +62,7 @@ class Registry:
 
 
 def build_registry(
-    config: Config,
-    resources: Sequence[Resource],
-    stack: Stack,
-    at_exit: AsyncExitStack,
-    clock: Callable[[], datetime],
+    config: Config, resources: Sequence[Resource], stack: Stack, at_exit: AsyncExitStack, clock: Callable[[], datetime]
 ) -> Registry:
     """Builds the `Registry`. Its threads and webhook connections are closed by `at_exit`."""
     offload = ThreadOffload()

@@ -17,10 +17,7 @@ from quotaapi.apiserver.auth.stand_alone import stand_alone
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities
 from quotaapi.apiserver.certificates.data_dir import ensure_certificates
-from quotaapi.apiserver.certificates.dynamic_certificates import (
-    DynamicClientCA,
-    DynamicServingCertificate,
-)
+from quotaapi.apiserver.certificates.dynamic_certificates import DynamicClientCA, DynamicServingCertificate
 from quotaapi.apiserver.options.config import Config
 
 if TYPE_CHECKING:
@@ -80,10 +77,7 @@ class ClusterTasks:
 
 
 async def build_secure_serving(
-    config: Config,
-    clock: Callable[[], datetime],
-    cluster_tasks: ClusterTasks,
-    at_exit: AsyncExitStack,
+    config: Config, clock: Callable[[], datetime], cluster_tasks: ClusterTasks, at_exit: AsyncExitStack
 ) -> SecureServing:
     """Sets up TLS and access control for a stand-alone or delegated server, depending on `config`.
 
@@ -109,10 +103,7 @@ async def build_secure_serving(
 
 
 async def _delegated(
-    config: Config,
-    clock: Callable[[], datetime],
-    cluster_tasks: ClusterTasks,
-    at_exit: AsyncExitStack,
+    config: Config, clock: Callable[[], datetime], cluster_tasks: ClusterTasks, at_exit: AsyncExitStack
 ) -> SecureServing:
     # Imported here, because the kubernetes client uses 40 MB and takes longer to load than everything else
     # combined. A stand-alone server doesn't need it.

@@ -37,21 +37,12 @@ from apis.meta.api_group import ApiGroup
 from apis.meta.clock import utc_now
 from apis.meta.resource import Resource
 from apis.meta.storage.keys import object_key
-from quotaapi.apiserver.composition.collectors import (
-    EtcdCollector,
-    ServerCollector,
-    TlsCollector,
-    WatchCacheCollector,
-)
+from quotaapi.apiserver.composition.collectors import EtcdCollector, ServerCollector, TlsCollector, WatchCacheCollector
 from quotaapi.apiserver.composition.configuration_sources import Sources, build_sources
 from quotaapi.apiserver.composition.health_checks import EtcdHealthCheck, health_checks
 from quotaapi.apiserver.composition.recorders import Recorders, build_recorders
 from quotaapi.apiserver.composition.registry import Registry, build_registry
-from quotaapi.apiserver.composition.secure_serving import (
-    ClusterTasks,
-    SecureServing,
-    build_secure_serving,
-)
+from quotaapi.apiserver.composition.secure_serving import ClusterTasks, SecureServing, build_secure_serving
 from quotaapi.apiserver.composition.storage_backend import Storage
 from quotaapi.apiserver.endpoints import metrics
 from quotaapi.apiserver.endpoints.builtin_apis import core
@@ -295,8 +286,4 @@ def _pages(group: ApiGroup, health: Health, metrics_page: Handler) -> Mapping[st
     """Returns the handlers for OpenAPI, discovery and metrics, keyed by path. The page at `/` lists these paths."""
     described = openapi.pages(group)
     listed = discovery.pages(group, (*health.paths, "/metrics", *described))
-    return {
-        **aggregated_discovery.wrap(listed, group),
-        **described,
-        "/metrics": metrics_page,
-    }
+    return {**aggregated_discovery.wrap(listed, group), **described, "/metrics": metrics_page}

@@ -15,12 +15,7 @@ from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
-from quotaapi.apiserver.observability.audit.event import (
-    AuditContext,
-    Body,
-    shown_user_agent,
-    source_ips,
-)
+from quotaapi.apiserver.observability.audit.event import AuditContext, Body, shown_user_agent, source_ips
 from quotaapi.apiserver.observability.audit.log import AuditLog
 from quotaapi.apiserver.observability.audit.policy import LEVEL_NAMES, Evaluate, Level
 from quotaapi.https.addresses import client_address

@@ -101,10 +101,7 @@ def _item(batch: Exchange, index: int, item: Any) -> Exchange:
             f"item {index} must {', '.join(_VERBS[:-1])} or {_VERBS[-1]} one object of the "
             "batch's collection, or its status; no item was carried out"
         )
-    headers = {
-        "Content-Type": text_at(item, "contentType"),
-        "User-Agent": batch.header("User-Agent"),
-    }
+    headers = {"Content-Type": text_at(item, "contentType"), "User-Agent": batch.header("User-Agent")}
     own = BatchItem(headers, text_at(item, "body").encode())
     return replace(batch, info=info, audit_id=f"{batch.audit_id}-{index}", audit=None, item=own)
 

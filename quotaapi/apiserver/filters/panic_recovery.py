@@ -22,10 +22,7 @@ def with_panic_recovery(inner: Handler) -> Handler:
         # This is a bug in the server. The client gets an audit ID that identifies the stack trace in the log.
         # The path is logged with `%r` because it may contain line breaks.
         except Exception:  # noqa: BLE001 -- see above
-            _log.exception(
-                "%s %r failed, audit id %s",
-                exchange.info.method, exchange.info.path, exchange.audit_id,
-            )  # fmt: skip
+            _log.exception("%s %r failed, audit id %s", exchange.info.method, exchange.info.path, exchange.audit_id)
             return _failure(exchange, respond.unexpected(exchange))
 
     return handle

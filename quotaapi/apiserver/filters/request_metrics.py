@@ -69,10 +69,7 @@ _INFLIGHT = metrics.sampled(
     stability="STABLE",
 )
 _LONGRUNNING = metrics.gauge(
-    "apiserver_longrunning_requests",
-    "Number of open watches.",
-    ("verb", *_TARGET, "component"),
-    stability="STABLE",
+    "apiserver_longrunning_requests", "Number of open watches.", ("verb", *_TARGET, "component"), stability="STABLE"
 )
 _TERMINATIONS = metrics.counter(
     "apiserver_request_terminations_total",
@@ -139,12 +136,7 @@ class RequestMetrics:
     `paths`. Otherwise, clients could fill up memory by requesting made-up names.
     """
 
-    def __init__(
-        self,
-        group: ApiGroup,
-        paths: Iterable[str],
-        monotonic: Callable[[], float] = time.monotonic,
-    ) -> None:
+    def __init__(self, group: ApiGroup, paths: Iterable[str], monotonic: Callable[[], float] = time.monotonic) -> None:
         self._subresources = {
             resource.plural: {
                 "",

@@ -20,11 +20,7 @@ class SpanRecorder(Protocol):
     """
 
     def record(
-        self,
-        name: str,
-        trace: Trace,
-        parent: Mapping[str, str],
-        attributes: Mapping[str, str | int],
+        self, name: str, trace: Trace, parent: Mapping[str, str], attributes: Mapping[str, str | int]
     ) -> None: ...
 
     def close(self, timeout_seconds: float) -> None: ...

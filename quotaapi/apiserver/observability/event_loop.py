@@ -21,8 +21,7 @@ _WINDOW_SECONDS: Final = 60.0
 """The window for the maximum lag. It is long enough that scraping once a minute misses no peak."""
 
 _LOOP_LAG = metrics.sampled(
-    "quotaapi_event_loop_lag_seconds_max",
-    "Longest event loop delay in the last one or two minutes, in seconds.",
+    "quotaapi_event_loop_lag_seconds_max", "Longest event loop delay in the last one or two minutes, in seconds."
 )
 _TASKS = metrics.sampled("quotaapi_tasks", "Number of asyncio tasks.")
 

@@ -105,12 +105,7 @@ def validate(config: Config) -> None:
 
 def _validate_pairs(config: Config) -> None:
     pairs = (
-        (
-            "tls-cert-file",
-            "tls-private-key-file",
-            config.tls_cert_file,
-            config.tls_private_key_file,
-        ),
+        ("tls-cert-file", "tls-private-key-file", config.tls_cert_file, config.tls_private_key_file),
         ("etcd-certfile", "etcd-keyfile", config.etcd_certfile, config.etcd_keyfile),
     )
     if (config.audit_policy_file is None) != (not config.audit_log_path):

@@ -36,13 +36,7 @@ AT_ONCE = 32
 
 
 async def delete(
-    store: StoreOptions,
-    user: UserInfo,
-    namespace: str,
-    name: str,
-    options: DeleteOptions,
-    *,
-    listed_uid: str = "",
+    store: StoreOptions, user: UserInfo, namespace: str, name: str, options: DeleteOptions, *, listed_uid: str = ""
 ) -> Written:
     """Deletes an object, or marks it as terminating if it has finalizers.
 
@@ -83,13 +77,7 @@ async def delete(
 def _removal(resource: Resource, user: UserInfo, old: Object, options: DeleteOptions) -> DeleteAttributes:
     metadata = old["metadata"]
     return DeleteAttributes(
-        resource,
-        metadata.get("namespace", ""),
-        metadata["name"],
-        user,
-        old,
-        dry_run=options.dry_run,
-        options=options,
+        resource, metadata.get("namespace", ""), metadata["name"], user, old, dry_run=options.dry_run, options=options
     )
 
 
@@ -186,11 +174,7 @@ def mark_terminating(obj: Object, now: datetime) -> None:
 
 
 async def delete_collection(
-    store: StoreOptions,
-    user: UserInfo,
-    namespace: str,
-    query: ListQuery,
-    options: DeleteOptions,
+    store: StoreOptions, user: UserInfo, namespace: str, query: ListQuery, options: DeleteOptions
 ) -> DeletedPage:
     """Deletes the selected objects, one page at a time. This isn't atomic, and stops at the first error.
 
@@ -226,11 +210,7 @@ async def _pace(records: Sequence[Record]) -> None:
 
 
 async def _delete_all(
-    store: StoreOptions,
-    user: UserInfo,
-    records: Sequence[Record],
-    options: DeleteOptions,
-    warnings: list[str],
+    store: StoreOptions, user: UserInfo, records: Sequence[Record], options: DeleteOptions, warnings: list[str]
 ) -> list[Record]:
     """Deletes the objects concurrently, adds their warnings to `warnings`, and returns the records that were
     deleted.
@@ -238,8 +218,7 @@ async def _delete_all(
     If one deletion fails, this still waits for all the others before it raises the error.
     """
     outcomes = await asyncio.gather(
-        *(_delete_listed(store, user, record, options) for record in records),
-        return_exceptions=True,
+        *(_delete_listed(store, user, record, options) for record in records), return_exceptions=True
     )
     new = (text for outcome in outcomes if isinstance(outcome, Written) for text in outcome.warnings)
     warnings[:] = list(dict.fromkeys((*warnings, *new)))[:MAX_WARNINGS]

@@ -73,8 +73,7 @@ def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> 
             )
         case Unavailable():
             return errors.service_unavailable(
-                f"the server's storage cannot be reached; the {verb} of {subject} was not {_done(verb)}",
-                RETRY_SECONDS,
+                f"the server's storage cannot be reached; the {verb} of {subject} was not {_done(verb)}", RETRY_SECONDS
             )
         case TooLarge():
             return errors.entity_too_large(f"{subject} is too large to be stored")

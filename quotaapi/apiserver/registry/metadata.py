@@ -25,9 +25,13 @@ PROPAGATION_FINALIZERS = frozenset({"foregroundDeletion", "orphan"})
 _STANDARD_FINALIZERS = PROPAGATION_FINALIZERS | {"kubernetes"}
 
 _SYSTEM = (
-    "uid", "resourceVersion", "creationTimestamp", "deletionTimestamp",
-    "deletionGracePeriodSeconds", "managedFields",
-)  # fmt: skip
+    "uid",
+    "resourceVersion",
+    "creationTimestamp",
+    "deletionTimestamp",
+    "deletionGracePeriodSeconds",
+    "managedFields",
+)
 """Fields that a client cannot set on a new object."""
 
 _IMMUTABLE = "field is immutable"

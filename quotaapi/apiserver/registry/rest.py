@@ -14,12 +14,7 @@ from apis.meta.storage.record import Record
 from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.user import ANONYMOUS, UserInfo
 from apis.meta.values import valueclass
-from quotaapi.apiserver.registry.request_options import (
-    DeleteOptions,
-    Transform,
-    WriteOptions,
-    Written,
-)
+from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
 from storage.interface import Page, Predicate, Subscription
 
 
@@ -66,14 +61,7 @@ class Rest(Protocol):
     async def create(self, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions) -> Written: ...
 
     async def update(
-        self,
-        user: UserInfo,
-        namespace: str,
-        name: str,
-        body: Decoded,
-        options: WriteOptions,
-        *,
-        subresource: str = "",
+        self, user: UserInfo, namespace: str, name: str, body: Decoded, options: WriteOptions, *, subresource: str = ""
     ) -> Written: ...
 
     async def patch(

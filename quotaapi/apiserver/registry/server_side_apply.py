@@ -66,10 +66,7 @@ def _new_object(store: StoreOptions, target: Target, config: Decoded) -> NewObje
 def _applied(store: StoreOptions, target: Target, live: Object | None, config: Decoded) -> Applied:
     options = target.options
     how = Apply(
-        manager=options.field_manager,
-        timestamp=store.timestamp(),
-        force=options.force,
-        subresource=target.subresource,
+        manager=options.field_manager, timestamp=store.timestamp(), force=options.force, subresource=target.subresource
     )
     return store.applier.apply(live, config.value, how)
 

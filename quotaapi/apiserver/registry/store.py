@@ -13,21 +13,8 @@ from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.offload import LARGE_BYTES
-from quotaapi.apiserver.registry import (
-    create,
-    deletion,
-    interpret,
-    reading,
-    selection,
-    server_side_apply,
-    update,
-)
-from quotaapi.apiserver.registry.request_options import (
-    DeleteOptions,
-    Transform,
-    WriteOptions,
-    Written,
-)
+from quotaapi.apiserver.registry import create, deletion, interpret, reading, selection, server_side_apply, update
+from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
 from quotaapi.apiserver.registry.rest import DeletedPage, ListQuery
 from quotaapi.apiserver.registry.store_options import StoreOptions
 from storage.interface import Page, Predicate, Subscription
@@ -49,21 +36,11 @@ class Store:
     async def create(self, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions) -> Written:
         """Creates an object. The body's value is modified in place."""
         return await self._write(
-            "create",
-            "",
-            lambda: create.create(self.options, user, namespace, body, options),
-            body.size,
+            "create", "", lambda: create.create(self.options, user, namespace, body, options), body.size
         )
 
     async def update(
-        self,
-        user: UserInfo,
-        namespace: str,
-        name: str,
-        body: Decoded,
-        options: WriteOptions,
-        *,
-        subresource: str = "",
+        self, user: UserInfo, namespace: str, name: str, body: Decoded, options: WriteOptions, *, subresource: str = ""
     ) -> Written:
         target = update.Target(user, namespace, name, options, subresource, body.size)
         return await self._write("update", name, lambda: update.update(self.options, target, body), body.size)
@@ -94,26 +71,17 @@ class Store:
     ) -> Written:
         target = update.Target(user, namespace, name, options, subresource, config.size)
         return await self._write(
-            "patch",
-            name,
-            lambda: server_side_apply.apply(self.options, target, config),
-            config.size,
+            "patch", name, lambda: server_side_apply.apply(self.options, target, config), config.size
         )
 
     async def delete(self, user: UserInfo, namespace: str, name: str, options: DeleteOptions) -> Written:
-        return await self._write(
-            "delete",
-            name,
-            lambda: deletion.delete(self.options, user, namespace, name, options),
-        )
+        return await self._write("delete", name, lambda: deletion.delete(self.options, user, namespace, name, options))
 
     async def delete_collection(
         self, user: UserInfo, namespace: str, query: ListQuery, options: DeleteOptions
     ) -> DeletedPage:
         return await self._write(
-            "deletecollection",
-            "",
-            lambda: deletion.delete_collection(self.options, user, namespace, query, options),
+            "deletecollection", "", lambda: deletion.delete_collection(self.options, user, namespace, query, options)
         )
 
     async def get(self, namespace: str, name: str, *, resource_version: int | None = None) -> Record:

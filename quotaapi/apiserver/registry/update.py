@@ -36,12 +36,7 @@ from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.registry import decoding, metadata, prepare
 from quotaapi.apiserver.registry.guaranteed_update import Commit, RunPlugins, guaranteed_update
-from quotaapi.apiserver.registry.request_options import (
-    Transform,
-    WarningsOnFailure,
-    WriteOptions,
-    Written,
-)
+from quotaapi.apiserver.registry.request_options import Transform, WarningsOnFailure, WriteOptions, Written
 from quotaapi.apiserver.registry.store_options import Mutate, StoreOptions
 
 

@@ -7,11 +7,7 @@ from dataclasses import dataclass
 from admission.attributes import Attributes
 from admission.policy.expression import Activation, ExpressionError, Runtime
 from admission.policy.match_conditions import MatchConditions
-from admission.policy.registration.configuration_source import (
-    MUTATING_WEBHOOKS,
-    ConfigurationSource,
-    Namespaces,
-)
+from admission.policy.registration.configuration_source import MUTATING_WEBHOOKS, ConfigurationSource, Namespaces
 from admission.policy.registration.match_criteria import MatchCriteria, is_for_group
 from apis.meta import errors
 from apis.meta.field_errors import go_quote
@@ -50,12 +46,7 @@ class ConfiguredWebhooks:
     """Tracks either the mutating or the validating webhooks that apply to one API group."""
 
     def __init__(
-        self,
-        group: str,
-        kind: str,
-        source: ConfigurationSource,
-        namespaces: Namespaces,
-        runtime: Runtime,
+        self, group: str, kind: str, source: ConfigurationSource, namespaces: Namespaces, runtime: Runtime
     ) -> None:
         self._group = group
         self._mutating = kind == MUTATING_WEBHOOKS

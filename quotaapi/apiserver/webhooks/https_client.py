@@ -38,10 +38,7 @@ class WebhookClient:
         # webhook separately.
         self._pool = ConnectionPool(limit=0)
         self._session = aiohttp.ClientSession(
-            connector=self._pool,
-            headers=_HEADERS,
-            cookie_jar=aiohttp.DummyCookieJar(),
-            auto_decompress=False,
+            connector=self._pool, headers=_HEADERS, cookie_jar=aiohttp.DummyCookieJar(), auto_decompress=False
         )
 
     async def close(self) -> None:

@@ -24,12 +24,7 @@ class MutatingAdmissionWebhook:
     override the fields that they set.
     """
 
-    def __init__(
-        self,
-        webhooks: ConfiguredWebhooks,
-        caller: WebhookCaller,
-        built_in: Sequence[MutatingPlugin],
-    ) -> None:
+    def __init__(self, webhooks: ConfiguredWebhooks, caller: WebhookCaller, built_in: Sequence[MutatingPlugin]) -> None:
         self._webhooks = webhooks
         self._caller = caller
         self._built_in = built_in

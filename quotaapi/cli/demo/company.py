@@ -126,9 +126,7 @@ SPECIAL_TERMS: Final[dict[str, dict[str, object]]] = {
 }
 """Additional spec fields for some teams' quotas."""
 
-SPECIAL_LIMITS: Final = {
-    "shop": {"postgresql.cnpg.io/instances": "8", "postgresql.cnpg.io/storage": "1Ti"},
-}
+SPECIAL_LIMITS: Final = {"shop": {"postgresql.cnpg.io/instances": "8", "postgresql.cnpg.io/storage": "1Ti"}}
 
 WORKLOADS: Final = (
     Workload("vision-training", "Job/pretrain-detector", "mei", 3, 32, 62, days=38, gpus=8),

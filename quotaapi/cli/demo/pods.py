@@ -37,11 +37,7 @@ class Pods:
         start, end = self._lifetime(workload)
         for index in range(workload.replicas):
             yield from story_requests.run(
-                start,
-                end,
-                self._claim(workload, index),
-                _node_labels(workload),
-                self._parts(workload),
+                start, end, self._claim(workload, index), _node_labels(workload), self._parts(workload)
             )
         for index in range(workload.replicas, workload.replicas + workload.pending):
             yield from story_requests.admit(self._now - _HOUR, None, self._claim(workload, index))

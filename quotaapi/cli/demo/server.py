@@ -82,9 +82,7 @@ async def serve_demo(
 
 
 async def play(
-    requests: Iterable[StoryRequest],
-    users: Mapping[str, KubeClient],
-    set_time: Callable[[datetime], Awaitable[None]],
+    requests: Iterable[StoryRequest], users: Mapping[str, KubeClient], set_time: Callable[[datetime], Awaitable[None]]
 ) -> None:
     """Replays the demo's API requests. Raises KubeError.
 

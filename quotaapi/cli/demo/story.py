@@ -64,11 +64,7 @@ def namespaces() -> list[Object]:
         department = DEPARTMENTS[team.department]
         if team.cpus:
             labels[department.namespace] = {}
-        billing = {
-            "department": team.department,
-            "team": team.name,
-            "cost-center": department.cost_center,
-        }
+        billing = {"department": team.department, "team": team.name, "cost-center": department.cost_center}
         labels |= dict.fromkeys(team.namespaces or (team.name,), billing | _METERED)
     return [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": values}}

@@ -16,12 +16,7 @@ UNSCHEDULABLE: Final = "PodUnschedulable"
 VOLUME_LOST: Final = "VolumeLost"
 NO_STORAGE_CLASS: Final = "NoStorageClass"
 
-_IMAGE_FAILURES: Final = (
-    "ErrImagePull",
-    "ImagePullBackOff",
-    "ErrImageNeverPull",
-    "InvalidImageName",
-)
+_IMAGE_FAILURES: Final = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
 _GENERATED_SECRETS: Final = (ETCD, f"{NAME}-serving")
 _QUOTED_CHARACTERS: Final = 600
 
@@ -56,12 +51,7 @@ def deployment_problem(state: ClusterState, name: str) -> Finding | None:
         problem = f"The Deployment {name} is scaled to 0."
         if f"{NAME}-import" in state.workloads:
             return error("ImportMode", problem, "Finish the import, and set the Helm value importMode=false.")
-        return error(
-            "ScaledDown",
-            problem,
-            "Start it again:",
-            f"{state.kubectl} scale deploy/{name} --replicas=2",
-        )
+        return error("ScaledDown", problem, "Start it again:", f"{state.kubectl} scale deploy/{name} --replicas=2")
     pods = state.pods_of(name)
     ready = sum(map(is_ready, pods))
     if ready >= max(wanted, len(pods)):

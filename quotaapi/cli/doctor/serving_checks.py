@@ -5,40 +5,13 @@ from dataclasses import replace
 from typing import Final
 
 from apis.garden.v1beta1.metering.meter import OBSERVE
-from apis.garden.v1beta1.metering.meter_status import (
-    EMERGENCY_ANNOTATION,
-    NO_HEARTBEAT,
-    is_emergency,
-    ready_condition,
-)
+from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, NO_HEARTBEAT, is_emergency, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from apis.meta.unstructured import at, find_condition, text_at
 from apis.meta.values import Object
-from quotaapi.cli.doctor.findings import (
-    NEEDS_API,
-    NEEDS_WEBHOOK,
-    Finding,
-    Severity,
-    error,
-    skipped,
-    warning,
-)
-from quotaapi.cli.doctor.pods import (
-    UNREADY,
-    deployment_problem,
-    is_down,
-    last_failure,
-    obstacles,
-    run_now,
-)
-from quotaapi.cli.doctor.state import (
-    API_SERVICE,
-    METER,
-    SERVERS,
-    SPACE_CHECK,
-    ClusterState,
-    component_of,
-)
+from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, Severity, error, skipped, warning
+from quotaapi.cli.doctor.pods import UNREADY, deployment_problem, is_down, last_failure, obstacles, run_now
+from quotaapi.cli.doctor.state import API_SERVICE, METER, SERVERS, SPACE_CHECK, ClusterState, component_of
 from quotaapi.cli.doctor.storage_checks import is_storage_down
 
 _REGISTER: Final = "quotaapi-register"
@@ -211,13 +184,7 @@ def _failed_job(state: ClusterState, job: Object, pods: list[Object]) -> Finding
         )
         return error("JobFailed", problem, f"Correct {suspects}, and repeat `helm upgrade --install`.")
     if component in state.workloads:
-        return error(
-            "JobFailed",
-            problem,
-            "Once the cause is gone, run it again:",
-            delete,
-            run_now(state, component),
-        )
+        return error("JobFailed", problem, "Once the cause is gone, run it again:", delete, run_now(state, component))
     return error("JobFailed", problem, "Once the cause is gone, delete it:", delete)
 
 

@@ -8,11 +8,7 @@ from admission.plugins.metering.meter_expressions import unused_prices
 from apis.garden.v1beta1.common.fields import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition, some_names
 from apis.garden.v1beta1.metering.cluster_reports import excluded_namespaces, reports_for
 from apis.garden.v1beta1.metering.meter_prices import shadowed_prices
-from apis.garden.v1beta1.metering.meter_status import (
-    EARLIER_WRITES,
-    is_emergency,
-    ready_condition,
-)
+from apis.garden.v1beta1.metering.meter_status import EARLIER_WRITES, is_emergency, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, text_at

@@ -23,14 +23,7 @@ from quotaapi.cli.doctor.pods import (
     run_now,
     volume_problems,
 )
-from quotaapi.cli.doctor.state import (
-    ETCD,
-    ETCD_CHECK,
-    SERVERS,
-    SPACE_CHECK,
-    STORE_CHECK,
-    ClusterState,
-)
+from quotaapi.cli.doctor.state import ETCD, ETCD_CHECK, SERVERS, SPACE_CHECK, STORE_CHECK, ClusterState
 
 _BACKUP: Final = "quotaapi-backup"
 _RESTORE_GUIDE: Final = 'docs/tasks/backup.md, "Restoring the chart\'s etcd"'

@@ -125,20 +125,27 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     add = parser.add_argument
     add("name", type=_name, metavar="NAME", help="the member's name in claims and on the bill, such as east")
     add(
-        "--namespaces", type=_namespaces, action=StoreOnce, metavar="NAME,...",
+        "--namespaces",
+        type=_namespaces,
+        action=StoreOnce,
+        metavar="NAME,...",
         help="the hub's namespaces that the member may charge, or '*' for all (default: those that it "
         "was given before, or all for a new member)",
-    )  # fmt: skip
+    )
     add(
-        "--hub-url", type=_url, metavar="URL",
+        "--hub-url",
+        type=_url,
+        metavar="URL",
         help="the address at which the member's pods reach the hub's kube-apiserver (default: the one in "
         "your kubeconfig)",
-    )  # fmt: skip
+    )
     mode = parser.add_mutually_exclusive_group().add_argument
     mode(
-        "-o", "--output", choices=("values", "kubeconfig"),
+        "-o",
+        "--output",
+        choices=("values", "kubeconfig"),
         help="print Helm values (the default), or only the kubeconfig, for a Secret of your own",
-    )  # fmt: skip
+    )
     mode("--dry-run", action="store_true", help="change nothing, and print the hub's objects, without a token")
     mode("--revoke-old-tokens", action="store_true", help="only revoke all of the member's tokens but the newest")
     add_connection_flags(parser)

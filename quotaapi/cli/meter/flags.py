@@ -11,14 +11,7 @@ from apis.garden.v1beta1.metering.meter_status import MAX_EXCLUDED
 from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
 from apis.garden.v1beta1.metering.quotaclaim_fields import CLUSTER_LENGTH
 from apis.meta.types import names
-from quotaapi.cli.parser import (
-    CommandParser,
-    address,
-    duration,
-    has_service_account,
-    interval,
-    unreadable_files,
-)
+from quotaapi.cli.parser import CommandParser, address, duration, has_service_account, interval, unreadable_files
 from quotaapi.https.addresses import ALL_ADDRESSES
 from quotaapi.meter.settings import RESERVATION_SECONDS
 
@@ -91,45 +84,62 @@ def _complete_address(options: argparse.Namespace) -> str:
 def _add_what(parser: CommandParser) -> None:
     add = parser.add_argument
     add(
-        "--kubeconfig", type=Path, metavar="FILE",
+        "--kubeconfig",
+        type=Path,
+        metavar="FILE",
         help="kubeconfig of the cluster to meter (default: $KUBECONFIG, then ~/.kube/config, then "
         "the pod's service account)",
-    )  # fmt: skip
+    )
     add(
-        "--quota-kubeconfig", type=Path, metavar="FILE",
-        help="kubeconfig of the quota server, which stores the quotas and Meters (default: the "
-        "same cluster)",
-    )  # fmt: skip
+        "--quota-kubeconfig",
+        type=Path,
+        metavar="FILE",
+        help="kubeconfig of the quota server, which stores the quotas and Meters (default: the same cluster)",
+    )
     add(
-        "--cluster", type=_cluster, default="", metavar="NAME",
+        "--cluster",
+        type=_cluster,
+        default="",
+        metavar="NAME",
         help=f"the name of the cluster's MeteredCluster, and its name on the bill (default {DEFAULT_NAME})",
-    )  # fmt: skip
+    )
     add(
-        "--exclude-namespace", type=_label, action="append", default=[], metavar="NAME",
+        "--exclude-namespace",
+        type=_label,
+        action="append",
+        default=[],
+        metavar="NAME",
         help="never meter this namespace, for example the one that runs the server's etcd; can be "
         "repeated. kube-system and the namespaces of the meter and the server are always excluded",
-    )  # fmt: skip
+    )
     add(
-        "--kueue", action="store_true",
+        "--kueue",
+        action="store_true",
         help="deactivate Kueue's Workloads while their budget is spent. The Helm value meter.kueue "
         "sets this flag, and installs the role and the webhook that it needs",
-    )  # fmt: skip
+    )
     mode = parser.add_mutually_exclusive_group().add_argument
     mode(
-        "--observe", action="store_true",
+        "--observe",
+        action="store_true",
         help="only count usage, without enforcing quotas or writing to the cluster; needs only "
         "list and watch permissions there",
-    )  # fmt: skip
+    )
     mode(
-        "--uninstall", action="store_true",
+        "--uninstall",
+        action="store_true",
         help="remove the webhook, release the cluster's claims, and exit. Stop all replicas "
         "first. If the cluster no longer exists, name it with --cluster",
-    )  # fmt: skip
+    )
     mode(
-        "--try", type=Path, nargs="+", metavar=("METER.yaml", "OBJECT.yaml"), dest="try_files",
+        "--try",
+        type=Path,
+        nargs="+",
+        metavar=("METER.yaml", "OBJECT.yaml"),
+        dest="try_files",
         help="print how much quota the objects in the other files would use under the Meters in "
         "the first file, and exit. Works without a cluster or a server",
-    )  # fmt: skip
+    )
 
 
 def _add_webhook(parser: CommandParser) -> None:
@@ -137,49 +147,66 @@ def _add_webhook(parser: CommandParser) -> None:
     add = group.add_argument
     reached = group.add_mutually_exclusive_group().add_argument
     add(
-        "--listen", type=address, metavar="IP:PORT",
+        "--listen",
+        type=address,
+        metavar="IP:PORT",
         help="the HTTPS address for the webhook, /livez, /readyz and /metrics (default with "
         "--service: [::]:8443, which is all IPv4 and IPv6 addresses)",
-    )  # fmt: skip
+    )
     reached(
-        "--url", type=_url, metavar="URL",
+        "--url",
+        type=_url,
+        metavar="URL",
         help="the URL at which kube-apiserver reaches that port on any replica; it must not go "
         "through a proxy that terminates TLS (default: the address of --listen)",
-    )  # fmt: skip
+    )
     reached(
-        "--service", type=_service, metavar="NAME[:PORT]",
-        help="the Service in --namespace that routes to the replicas, as an alternative to --url "
-        "(default port: 443)",
-    )  # fmt: skip
+        "--service",
+        type=_service,
+        metavar="NAME[:PORT]",
+        help="the Service in --namespace that routes to the replicas, as an alternative to --url (default port: 443)",
+    )
     add(
-        "--namespace", type=_label, metavar="NAME",
+        "--namespace",
+        type=_label,
+        metavar="NAME",
         help="the meter's namespace, where it stores its certificate in a Secret (default: the "
         "namespace of its pod, or outside the cluster kube-system, and for a Shoot kube-node-lease)",
-    )  # fmt: skip
+    )
     add(
-        "--reservation-timeout", type=interval, default=RESERVATION_SECONDS, metavar="DURATION",
+        "--reservation-timeout",
+        type=interval,
+        default=RESERVATION_SECONDS,
+        metavar="DURATION",
         help="how long to reserve quota for an admitted object that has not appeared in the "
         f"cluster yet (default {RESERVATION_SECONDS:g}s). With a shorter time, a slow API request can "
         "exceed a quota",
-    )  # fmt: skip
+    )
     add(
-        "--owner", default="", metavar="CLUSTERROLE",
+        "--owner",
+        default="",
+        metavar="CLUSTERROLE",
         help="a ClusterRole that is installed together with the meter. Deleting it also deletes "
         "the webhook, and a meter that is stopped afterwards releases the cluster's claims",
-    )  # fmt: skip
+    )
 
 
 def _add_process(parser: CommandParser) -> None:
     add = parser.add_argument_group("process options").add_argument
     add(
-        "--shutdown-delay", type=duration, default=0.0, metavar="DURATION",
+        "--shutdown-delay",
+        type=duration,
+        default=0.0,
+        metavar="DURATION",
         help="how long to keep serving after SIGTERM while /readyz fails, so that a Service or "
         "load balancer can stop sending traffic (default 0s)",
-    )  # fmt: skip
+    )
     add(
-        "--logging-format", choices=("text", "json"), default="text",
+        "--logging-format",
+        choices=("text", "json"),
+        default="text",
         help="log format: text, or json with one object per line (default text)",
-    )  # fmt: skip
+    )
 
 
 def _label(text: str) -> str:

@@ -12,14 +12,7 @@ from apis.garden.v1beta1.metering.meteredcluster import shoot_of_cluster
 from apis.group import GROUP, VERSION
 from quotaapi.cli.connection_flags import kubeconfig_of
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import (
-    Forbidden,
-    KubeError,
-    KubeUnavailable,
-    NotFound,
-    Refused,
-    Unauthorized,
-)
+from quotaapi.kube.errors import Forbidden, KubeError, KubeUnavailable, NotFound, Refused, Unauthorized
 from quotaapi.kube.informer import RetryPauses
 from quotaapi.kube.kubeconfig import Kubeconfig
 from quotaapi.kube.objects import find_by_list

@@ -11,11 +11,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable, Refused
 from quotaapi.kube.objects import remove
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, InstallationError
-from quotaapi.meter.installation.uninstall import (
-    STILL_RUNNING,
-    installed_for,
-    leave,
-)
+from quotaapi.meter.installation.uninstall import STILL_RUNNING, installed_for, leave
 
 _REPAIR_SECONDS: Final = 1.0
 """How long to wait before checking that the deleted objects are still gone.

@@ -76,19 +76,10 @@ def _options(command: str, arguments: Sequence[str]) -> argparse.Namespace:
     add = parser.add_argument
     parser.set_defaults(chart=False)
     add_connection_flags(parser)
-    add(
-        "--namespace",
-        default=NAME,
-        metavar="NAME",
-        help=f"namespace of the server (default {NAME})",
-    )
+    add("--namespace", default=NAME, metavar="NAME", help=f"namespace of the server (default {NAME})")
     if command == "register":
         _add_register_flags(parser)
-    add(
-        "--dry-run",
-        action="store_true",
-        help="only print the objects; do not connect to the cluster",
-    )
+    add("--dry-run", action="store_true", help="only print the objects; do not connect to the cluster")
     options = parser.parse_args(arguments)
     if command == "register" and options.chart and (options.ca_file or options.dry_run):
         parser.error("--chart cannot be combined with --ca-file or --dry-run")
@@ -102,18 +93,8 @@ def _options(command: str, arguments: Sequence[str]) -> argparse.Namespace:
 
 def _add_register_flags(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add(
-        "--external-name",
-        default="",
-        metavar="HOST",
-        help="host of a server that runs outside the cluster",
-    )
-    add(
-        "--port",
-        type=int,
-        metavar="N",
-        help="port of the Service, or of HOST (default 443, or 8443 with --data-dir)",
-    )
+    add("--external-name", default="", metavar="HOST", help="host of a server that runs outside the cluster")
+    add("--port", type=int, metavar="N", help="port of the Service, or of HOST (default 443, or 8443 with --data-dir)")
     add(
         "--data-dir",
         type=Path,

@@ -41,11 +41,7 @@ _CLUSTER_CONTROLLERS = (
     {"kind": "User", "name": "system:kube-controller-manager", "apiGroup": _RBAC},
     *(
         {"kind": "ServiceAccount", "name": name, "namespace": "kube-system"}
-        for name in (
-            "generic-garbage-collector",
-            "namespace-controller",
-            "resourcequota-controller",
-        )
+        for name in ("generic-garbage-collector", "namespace-controller", "resourcequota-controller")
     ),
 )
 """The controllers of Kubernetes that work on the objects of every API group."""
@@ -62,10 +58,7 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         _role(name, _server_rules()),
         _binding(name, name, account),
         # To check that a binding's secret exists. It isn't bound by default (see `secret_reader_binding`).
-        _role(
-            f"{name}:secret-reader",
-            ({"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]},),
-        ),
+        _role(f"{name}:secret-reader", ({"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]},)),
         _binding(f"{name}:auth-delegator", "system:auth-delegator", account),
         _authentication_reader(name, account),
         *_store_id_writer(name, account),
@@ -79,19 +72,13 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         # the quota.
         _role(f"{name}:approver", _approver_rules()),
         # This role can't read all requests, so it suits approvers who must not see other departments.
-        _role(
-            f"{name}:department-approver",
-            (_rule((f"{QUOTA_REQUEST.plural}/approval",), ("update",)),),
-        ),
+        _role(f"{name}:department-approver", (_rule((f"{QUOTA_REQUEST.plural}/approval",), ("update",)),)),
         # Bind this role with a RoleBinding in the namespace that contains a department's child quotas.
         _role(f"{name}:department-admin", _department_admin_rules()),
         _role(f"{name}:claimant", (*_readable([APPLIED_QUOTA, QUOTA_CLAIM]), *_writable("claimant"))),
         # Amounts that are written to a claim's status are charged regardless of any limits. Without the exemption,
         # which needs a ClusterRoleBinding, a team could avoid that by filling its space for claims.
-        _role(
-            f"{name}:claim-observer",
-            (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")), exemption),
-        ),
+        _role(f"{name}:claim-observer", (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")), exemption)),
         # A Shoot's meter only has this role in one namespace, so it isn't exempt.
         _role(f"{name}:meter", (*_meter_rules(), exemption)),
         _role(f"{name}:operator", (_rule(("*",), ("*",)),)),
@@ -206,11 +193,7 @@ def _server_rules() -> Sequence[Object]:
             "resources": list(PLURALS.values()),
             "verbs": ["list", "watch"],
         },
-        {
-            "apiGroups": [""],
-            "resources": ["configmaps", "resourcequotas"],
-            "verbs": ["list", "watch"],
-        },
+        {"apiGroups": [""], "resources": ["configmaps", "resourcequotas"], "verbs": ["list", "watch"]},
         {"apiGroups": [""], "resources": ["resourcequotas/status"], "verbs": ["patch"]},
     )
 
@@ -221,10 +204,7 @@ def _approver_rules() -> Sequence[Object]:
 
 
 def _department_admin_rules() -> Sequence[Object]:
-    return (
-        *_readable([QUOTA, DIVISIBLE_QUOTA]),
-        _rule((QUOTA.plural,), (*_WRITE, "approve", DIVIDE)),
-    )
+    return (*_readable([QUOTA, DIVISIBLE_QUOTA]), _rule((QUOTA.plural,), (*_WRITE, "approve", DIVIDE)))
 
 
 def _meter_rules() -> Sequence[Object]:
@@ -251,12 +231,7 @@ def _role(name: str, rules: Sequence[Object], *, aggregated_to: str = "") -> Obj
     metadata: Object = {"name": name}
     if aggregated_to:
         metadata["labels"] = {f"{_RBAC}/aggregate-to-{aggregated_to}": "true"}
-    return {
-        "apiVersion": f"{_RBAC}/v1",
-        "kind": "ClusterRole",
-        "metadata": metadata,
-        "rules": list(rules),
-    }
+    return {"apiVersion": f"{_RBAC}/v1", "kind": "ClusterRole", "metadata": metadata, "rules": list(rules)}
 
 
 def _binding(name: str, role: str, *subjects: Mapping[str, str], namespace: str = "") -> Object:
@@ -272,17 +247,14 @@ def _binding(name: str, role: str, *subjects: Mapping[str, str], namespace: str 
 def _store_id_writer(name: str, account: Mapping[str, str]) -> Sequence[Object]:
     """Returns the Role and RoleBinding with which the servers write the store's ID."""
     role = f"{name}:store-id"
-    head = {
-        "apiVersion": f"{_RBAC}/v1",
-        "metadata": {"name": role, "namespace": account["namespace"]},
-    }
+    head = {"apiVersion": f"{_RBAC}/v1", "metadata": {"name": role, "namespace": account["namespace"]}}
     rules = [
         {
             "apiGroups": [""],
             "resources": ["configmaps"],
             "resourceNames": [CONFIG_MAP],
             "verbs": ["get", "create", "patch"],
-        },
+        }
     ]
     reference = {"apiGroup": _RBAC, "kind": "Role", "name": role}
     return (
@@ -296,10 +268,6 @@ def _authentication_reader(name: str, account: Mapping[str, str]) -> Object:
         "apiVersion": f"{_RBAC}/v1",
         "kind": "RoleBinding",
         "metadata": {"name": f"{name}:authentication-reader", "namespace": "kube-system"},
-        "roleRef": {
-            "apiGroup": _RBAC,
-            "kind": "Role",
-            "name": "extension-apiserver-authentication-reader",
-        },
+        "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": "extension-apiserver-authentication-reader"},
         "subjects": [dict(account)],
     }

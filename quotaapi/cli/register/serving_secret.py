@@ -14,11 +14,7 @@ from datetime import datetime
 
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
-from quotaapi.cli.register.objects import (
-    ServiceLocation,
-    path_of,
-    serving_secret,
-)
+from quotaapi.cli.register.objects import ServiceLocation, path_of, serving_secret
 from quotaapi.https.service_certificate import (
     ServiceCertificate,
     is_usable,

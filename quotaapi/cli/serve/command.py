@@ -31,13 +31,7 @@ from storage.etcd.releases import EmbeddedEtcdError
 
 _log = logging.getLogger(__name__)
 
-_OPERATOR_ERRORS: Final = (
-    OSError,
-    TokenFileError,
-    ConfigFileError,
-    ClusterAccessError,
-    EmbeddedEtcdError,
-)
+_OPERATOR_ERRORS: Final = (OSError, TokenFileError, ConfigFileError, ClusterAccessError, EmbeddedEtcdError)
 """Errors that the operator can fix, which are reported with a message rather than a stack trace."""
 
 

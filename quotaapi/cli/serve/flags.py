@@ -108,232 +108,296 @@ def _add_serving_flags(add: _Add) -> None:
         metavar="IP",
         help="the IP address to listen on, or :: for all IPv4 and IPv6 addresses (default 127.0.0.1)",
     )
+    add("--secure-port", type=int, metavar="PORT", help="HTTPS port (default 8443); 0 picks a free port")
     add(
-        "--secure-port", type=int, metavar="PORT",
-        help="HTTPS port (default 8443); 0 picks a free port",
-    )  # fmt: skip
-    add(
-        "--data-dir", type=Path, metavar="DIR",
+        "--data-dir",
+        type=Path,
+        metavar="DIR",
         help="directory for generated certificates and the embedded etcd's data (default quotaapi.data)",
-    )  # fmt: skip
+    )
     add(
-        "--tls-cert-file", type=Path, metavar="FILE",
+        "--tls-cert-file",
+        type=Path,
+        metavar="FILE",
         help="serving certificate with its chain (PEM; default: generated in --data-dir)",
-    )  # fmt: skip
-    add(
-        "--tls-private-key-file", type=Path, metavar="FILE",
-        help="private key of --tls-cert-file (PEM)",
-    )  # fmt: skip
+    )
+    add("--tls-private-key-file", type=Path, metavar="FILE", help="private key of --tls-cert-file (PEM)")
 
 
 def _add_cluster_flags(add: _Add) -> None:
     add(
-        "--kubeconfig", type=Path, metavar="FILE",
+        "--kubeconfig",
+        type=Path,
+        metavar="FILE",
         help="kubeconfig of the kube-apiserver that authenticates and authorizes requests "
         "(default: the one that `quotaapi register` left in --data-dir, or else the pod's service "
         "account; without either, the server runs stand-alone)",
-    )  # fmt: skip
+    )
     add(
-        "--stand-alone", action="store_true",
+        "--stand-alone",
+        action="store_true",
         help="run without a kube-apiserver, even in a pod. Every authenticated user then has full access",
-    )  # fmt: skip
+    )
+    add("--client-ca-file", type=Path, metavar="FILE", help="also accept client certificates signed by these CAs (PEM)")
     add(
-        "--client-ca-file", type=Path, metavar="FILE",
-        help="also accept client certificates signed by these CAs (PEM)",
-    )  # fmt: skip
-    add(
-        "--token-auth-file", type=Path, metavar="FILE",
-        help="accept the bearer tokens in this CSV file; each line has the form "
-        'token,user,uid,"group1,group2"',
-    )  # fmt: skip
+        "--token-auth-file",
+        type=Path,
+        metavar="FILE",
+        help='accept the bearer tokens in this CSV file; each line has the form token,user,uid,"group1,group2"',
+    )
 
 
 def _add_etcd_flags(add: _Add) -> None:
     add(
-        "--etcd-servers", type=server_urls, metavar="URLS",
+        "--etcd-servers",
+        type=server_urls,
+        metavar="URLS",
         help="comma-separated URLs of etcd (default: the server runs an embedded etcd)",
-    )  # fmt: skip
+    )
     add("--etcd-prefix", metavar="PREFIX", help="prefix of all keys in etcd (default /registry)")
     add("--etcd-cafile", type=Path, metavar="FILE", help="CA certificates for verifying etcd (PEM)")
     add("--etcd-certfile", type=Path, metavar="FILE", help="client certificate for etcd (PEM)")
     add("--etcd-keyfile", type=Path, metavar="FILE", help="private key of --etcd-certfile (PEM)")
     add(
-        "--etcd-max-txn-ops", type=positive, metavar="N",
-        help="maximum number of operations in one transaction; must not exceed etcd's "
-        "--max-txn-ops (default 128)",
-    )  # fmt: skip
+        "--etcd-max-txn-ops",
+        type=positive,
+        metavar="N",
+        help="maximum number of operations in one transaction; must not exceed etcd's --max-txn-ops (default 128)",
+    )
     add(
-        "--etcd-max-request-bytes", type=positive, metavar="N",
-        help="maximum size of one etcd request; must not exceed etcd's --max-request-bytes "
-        "(default 1572864)",
-    )  # fmt: skip
+        "--etcd-max-request-bytes",
+        type=positive,
+        metavar="N",
+        help="maximum size of one etcd request; must not exceed etcd's --max-request-bytes (default 1572864)",
+    )
     add(
-        "--etcd-compaction-interval", type=interval, metavar="DURATION",
+        "--etcd-compaction-interval",
+        type=interval,
+        metavar="DURATION",
         dest="etcd_compaction_interval_seconds",
         help="how often to compact etcd's history (default 5m)",
-    )  # fmt: skip
+    )
     add(
-        "--store-id-namespace", metavar="NAMESPACE",
+        "--store-id-namespace",
+        metavar="NAMESPACE",
         help="record the store's ID in the ConfigMap quotaapi-store, in the namespace of the "
         "ServiceAccount quotaapi, and serve nothing while etcd contains another store or is empty",
-    )  # fmt: skip
+    )
     add(
-        "--etcd-maintenance", action="store_true",
+        "--etcd-maintenance",
+        action="store_true",
         help="compact etcd early when it is half full, and defragment it and clear its alarm when it "
         "is full. --etcd-servers must list every member (always on for the embedded etcd)",
-    )  # fmt: skip
+    )
 
 
 def _add_quota_flags(add: _Add) -> None:
     add(
-        "--currency", type=_currency, metavar="CODE",
-        help="the currency of all prices and costs, such as EUR. It is only displayed; amounts "
-        "are never converted",
-    )  # fmt: skip
+        "--currency",
+        type=_currency,
+        metavar="CODE",
+        help="the currency of all prices and costs, such as EUR. It is only displayed; amounts are never converted",
+    )
     add(
-        "--billing-labels", type=_billing_labels, metavar="KEY,...",
+        "--billing-labels",
+        type=_billing_labels,
+        metavar="KEY,...",
         help="the namespace labels by which the bill can be grouped. Their values are recorded "
         f"every day (default team,department,cost-center; at most {_MAX_BILLING_LABELS})",
-    )  # fmt: skip
+    )
     add(
-        "--namespace-metrics-max-quotas", type=non_negative, metavar="N",
+        "--namespace-metrics-max-quotas",
+        type=non_negative,
+        metavar="N",
         help="maximum number of quotas of scope project for which /metrics reports the usage of "
         "each namespace (default 100)",
-    )  # fmt: skip
+    )
     add(
-        "--quota-workers", type=positive, metavar="N",
+        "--quota-workers",
+        type=positive,
+        metavar="N",
         help="number of batches that quota admission evaluates in parallel (default 5)",
-    )  # fmt: skip
+    )
+    add("--quota-cache-size", type=positive, metavar="N", help="number of decoded quotas to cache (default 100)")
     add(
-        "--quota-cache-size", type=positive, metavar="N",
-        help="number of decoded quotas to cache (default 100)",
-    )  # fmt: skip
-    add(
-        "--admission-timeout", type=duration, metavar="DURATION", dest="admission_timeout_seconds",
+        "--admission-timeout",
+        type=duration,
+        metavar="DURATION",
+        dest="admission_timeout_seconds",
         help="how long a request waits for quota admission before it fails with 504 (default 10s)",
-    )  # fmt: skip
+    )
     add(
-        "--resync-interval", type=interval, metavar="DURATION", dest="resync_interval_seconds",
+        "--resync-interval",
+        type=interval,
+        metavar="DURATION",
+        dest="resync_interval_seconds",
         help="how often to recompute all usage totals and repair wrong ones (default 5m)",
-    )  # fmt: skip
+    )
     add(
-        "--lifetime-grace", type=duration, metavar="DURATION", dest="lifetime_grace_seconds",
+        "--lifetime-grace",
+        type=duration,
+        metavar="DURATION",
+        dest="lifetime_grace_seconds",
         help="the minimum time for which existing Shoots are kept after a quota's "
         "clusterLifetimeDays is set or shortened, or after a budget with whenSpent: Expire is "
         "spent (default 24h)",
-    )  # fmt: skip
+    )
 
 
 def _add_admission_flags(add: _Add) -> None:
     add(
-        "--enable-admission-plugins", type=_names, action="extend", metavar="NAMES",
+        "--enable-admission-plugins",
+        type=_names,
+        action="extend",
+        metavar="NAMES",
         help="comma-separated admission plugins that must be enabled. All plugins are enabled by default",
-    )  # fmt: skip
+    )
     add(
-        "--disable-admission-plugins", type=_names, action="extend", metavar="NAMES",
+        "--disable-admission-plugins",
+        type=_names,
+        action="extend",
+        metavar="NAMES",
         help=f"comma-separated admission plugins to disable; choose from: {', '.join(OPTIONAL_PLUGINS)}",
-    )  # fmt: skip
+    )
     add(
-        "--require-deletion-confirmation", action="store_true",
+        "--require-deletion-confirmation",
+        action="store_true",
         help="refuse to delete a Shoot without the annotation "
         f"confirmation.{GROUP}/deletion=true. A namespace can override this",
-    )  # fmt: skip
+    )
     add(
-        "--max-objects-per-namespace", type=non_negative, metavar="N",
+        "--max-objects-per-namespace",
+        type=non_negative,
+        metavar="N",
         help="the maximum number of objects of each kind that tenants can store in a "
         "namespace, which also scales the memory for them; 0 means no limit (default 500)",
-    )  # fmt: skip
+    )
     add(
-        "--max-claims-per-namespace", type=non_negative, metavar="N",
+        "--max-claims-per-namespace",
+        type=non_negative,
+        metavar="N",
         help="the maximum number of QuotaClaims, and therefore of metered objects, in a "
         "namespace. A limit on quotaclaims in a top-level quota overrides it; 0 means no limit "
         "(default 5000)",
-    )  # fmt: skip
+    )
     add(
-        "--protected-finalizers", type=_names, metavar="NAMES",
+        "--protected-finalizers",
+        type=_names,
+        metavar="NAMES",
         help="comma-separated finalizers that only users with the update verb on "
         "RESOURCE/finalizers may remove (default gardener)",
-    )  # fmt: skip
+    )
     add(
-        "--admission-manifests-dir", type=Path, metavar="DIR",
+        "--admission-manifests-dir",
+        type=Path,
+        metavar="DIR",
         help="directory of YAML and JSON files from which a stand-alone server reads webhook "
         "configurations, admission policies with their bindings and params, and Namespaces. "
         "Changes are reloaded automatically",
-    )  # fmt: skip
+    )
 
 
 def _add_request_flags(add: _Add) -> None:
     add(
-        "--max-requests-inflight", type=positive, metavar="N",
+        "--max-requests-inflight",
+        type=positive,
+        metavar="N",
         help="maximum number of read requests in flight (default 400)",
-    )  # fmt: skip
+    )
     add(
-        "--max-mutating-requests-inflight", type=positive, metavar="N",
+        "--max-mutating-requests-inflight",
+        type=positive,
+        metavar="N",
         help="maximum number of mutating requests in flight (default 200)",
-    )  # fmt: skip
+    )
     add(
-        "--request-timeout", type=duration, metavar="DURATION", dest="request_timeout_seconds",
-        help="how long a request may take before it fails with 504; does not apply to watches "
-        "(default 60s)",
-    )  # fmt: skip
+        "--request-timeout",
+        type=duration,
+        metavar="DURATION",
+        dest="request_timeout_seconds",
+        help="how long a request may take before it fails with 504; does not apply to watches (default 60s)",
+    )
     add(
-        "--min-request-timeout", type=duration, metavar="DURATION",
+        "--min-request-timeout",
+        type=duration,
+        metavar="DURATION",
         dest="min_request_timeout_seconds",
         help="minimum duration of a watch that sets no timeoutSeconds (default 1800s)",
-    )  # fmt: skip
+    )
     add(
-        "--shutdown-grace", type=duration, metavar="DURATION", dest="shutdown_grace_seconds",
+        "--shutdown-grace",
+        type=duration,
+        metavar="DURATION",
+        dest="shutdown_grace_seconds",
         help="how long a shutdown waits for requests in flight (default 10s)",
-    )  # fmt: skip
+    )
     add(
-        "--watch-cache-size", type=positive, metavar="N",
+        "--watch-cache-size",
+        type=positive,
+        metavar="N",
         help="number of recent events to keep in memory for each resource. All resources together "
         "use at most N x 8 KiB, or 1 MiB if that is more. Watches that resume from an older event "
         "read from etcd (default 10000)",
-    )  # fmt: skip
+    )
 
 
 def _add_log_flags(add: _Add) -> None:
     add(
-        "--log-level", type=str.upper, choices=("DEBUG", "INFO", "WARNING", "ERROR"),
-        metavar="LEVEL", help="debug, info, warning or error (default info). Takes precedence over --v",
-    )  # fmt: skip
+        "--log-level",
+        type=str.upper,
+        choices=("DEBUG", "INFO", "WARNING", "ERROR"),
+        metavar="LEVEL",
+        help="debug, info, warning or error (default info). Takes precedence over --v",
+    )
     add(
-        "--v", "-v", type=int, metavar="N",
+        "--v",
+        "-v",
+        type=int,
+        metavar="N",
         help=f"log verbosity, as in kube-apiserver: {_LOG_REQUESTS} or higher logs every request, "
         f"and {_LOG_DEBUG} or higher also logs debug messages",
-    )  # fmt: skip
+    )
     add(
-        "--logging-format", choices=("text", "json"),
+        "--logging-format",
+        choices=("text", "json"),
         help="log format: text, or json with one object per line (default text)",
-    )  # fmt: skip
+    )
 
 
 def _add_audit_flags(add: _Add) -> None:
     add(
-        "--audit-policy-file", type=Path, metavar="FILE",
-        help="file with an audit.k8s.io/v1 Policy that defines which requests are recorded; "
-        "requires --audit-log-path",
-    )  # fmt: skip
+        "--audit-policy-file",
+        type=Path,
+        metavar="FILE",
+        help="file with an audit.k8s.io/v1 Policy that defines which requests are recorded; requires --audit-log-path",
+    )
     add("--audit-log-path", metavar="FILE", help="path of the audit log; - means standard output")
     add(
-        "--audit-log-maxsize", type=positive, metavar="MIB",
+        "--audit-log-maxsize",
+        type=positive,
+        metavar="MIB",
         help="rotate the audit log when it reaches this size (default 100)",
-    )  # fmt: skip
+    )
     add(
-        "--audit-log-maxbackup", type=non_negative, metavar="N",
+        "--audit-log-maxbackup",
+        type=non_negative,
+        metavar="N",
         help="number of rotated audit logs to keep; 0 keeps all (default 100)",
-    )  # fmt: skip
+    )
     add(
-        "--audit-log-maxage", type=non_negative, metavar="DAYS",
+        "--audit-log-maxage",
+        type=non_negative,
+        metavar="DAYS",
         help="number of days to keep rotated audit logs; 0 keeps them forever (default 366)",
-    )  # fmt: skip
+    )
     add("--audit-log-compress", action="store_true", help="compress rotated audit logs with gzip")
     add(
-        "--tracing-config-file", type=Path, metavar="FILE",
+        "--tracing-config-file",
+        type=Path,
+        metavar="FILE",
         help="file with a TracingConfiguration for sending traces to an OpenTelemetry collector; "
         "requires quotaapi[tracing]",
-    )  # fmt: skip
+    )
 
 
 def _currency(text: str) -> str:

@@ -22,10 +22,7 @@ def announce(config: Config, port: int) -> None:
     text = f"quotaapi {__version__} serves {server_url(config, port)} over {_etcd(config)}"
     if config.delegated:
         credentials = config.kubeconfig or "the pod's service account"
-        _log.info(
-            "delegating authentication, authorization and namespaces to kube-apiserver (%s)",
-            credentials,
-        )
+        _log.info("delegating authentication, authorization and namespaces to kube-apiserver (%s)", credentials)
         text += ", behind kube-apiserver"
     else:
         _log.warning("stand-alone: namespaces and secrets do not have to exist")

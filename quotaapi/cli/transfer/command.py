@@ -46,9 +46,10 @@ def run(command: str, arguments: Sequence[str]) -> int:
     parser.add_argument("file", metavar="FILE", help=_FILE_HELP[command])
     if command == "import":
         parser.add_argument(
-            "--check-only", action="store_true",
+            "--check-only",
+            action="store_true",
             help="only check that the file is complete and undamaged, without connecting to etcd",
-        )  # fmt: skip
+        )
     add_etcd_flags(parser)
     add_prefix_flag(parser)
     options = parser.parse_args(arguments)

@@ -50,11 +50,7 @@ def check_books(step: Step, quotas: Mapping[str, StoredQuota], findings: Finding
 
 
 def _check_account(
-    step: Step,
-    account: str,
-    recorded: Mapping[date, ChangedDay],
-    quotas: Mapping[str, StoredQuota],
-    findings: Findings,
+    step: Step, account: str, recorded: Mapping[date, ChangedDay], quotas: Mapping[str, StoredQuota], findings: Findings
 ) -> None:
     key = keys_of(account)[0]
     olds = books_in(account, step.before)
@@ -135,13 +131,7 @@ def _check_recorded(day: date, changed: ChangedDay, added: Day[NanoHours], findi
     if (earlier := changed.before) is not None:
         # A replica whose clock was behind has recreated the ledger on a day that was already recorded.
         expected = Day(earlier.spent + added.spent, earlier.owners, earlier.items + added.items)
-    _compare_days(
-        changed.key,
-        day,
-        expected,
-        changed.after or Day(Sums[NanoHours](), expected.owners),
-        findings,
-    )
+    _compare_days(changed.key, day, expected, changed.after or Day(Sums[NanoHours](), expected.owners), findings)
 
 
 def _compare_days(key: str, day: date, expected: Day[AnyAmount], found: Day[AnyAmount], findings: Findings) -> None:

@@ -148,10 +148,7 @@ def _check_quota(state: VerifiedState, key: str, findings: Findings) -> None:
 
 
 def _check_usages(
-    state: VerifiedState,
-    quota_in_namespace: QuotaInNamespace,
-    written: set[str],
-    findings: Findings,
+    state: VerifiedState, quota_in_namespace: QuotaInNamespace, written: set[str], findings: Findings
 ) -> None:
     """Checks the QuotaUsage that records how much of one quota a namespace is using.
 
@@ -222,10 +219,7 @@ def _check_near_limit(key: str, expected: str, found: str, findings: Findings) -
 
 
 def _check_grants(
-    key: str,
-    expected: Mapping[str, GrantedTerms],
-    found: Mapping[str, GrantedTerms],
-    findings: Findings,
+    key: str, expected: Mapping[str, GrantedTerms], found: Mapping[str, GrantedTerms], findings: Findings
 ) -> None:
     if found != expected:
         findings.add(key, "grants", _text_of_grants(expected), _text_of_grants(found))

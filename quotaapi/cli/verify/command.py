@@ -13,10 +13,7 @@ from apis.meta.storage.keys import INTERNAL, UNCACHED
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.cli.etcd_flags import add_etcd_flags, add_prefix_flag, check_etcd_flags, etcd_client
 from quotaapi.cli.parser import CommandParser, non_negative
-from quotaapi.cli.verify.checkpoint import (
-    load_checkpoint,
-    save_checkpoint,
-)
+from quotaapi.cli.verify.checkpoint import load_checkpoint, save_checkpoint
 from quotaapi.cli.verify.revisions import Compacted, RevisionRange, Unreadable, verify
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
@@ -48,27 +45,31 @@ def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     add = parser.add_argument
     start = parser.add_mutually_exclusive_group()
     start.add_argument(
-        "--from-revision", type=non_negative, metavar="N", default=0,
+        "--from-revision",
+        type=non_negative,
+        metavar="N",
+        default=0,
         help="first revision to check (default: the oldest that is not compacted)",
-    )  # fmt: skip
+    )
     start.add_argument(
-        "--continue", action="store_true", dest="continued",
+        "--continue",
+        action="store_true",
+        dest="continued",
         help="start where the last run with --continue ended; that revision is stored in etcd",
-    )  # fmt: skip
+    )
+    add("--to-revision", type=non_negative, metavar="N", default=0, help="last revision to check (default: the newest)")
     add(
-        "--to-revision", type=non_negative, metavar="N", default=0,
-        help="last revision to check (default: the newest)",
-    )  # fmt: skip
-    add(
-        "--check-limits", action="store_true",
+        "--check-limits",
+        action="store_true",
         help="also report revisions in which usage rose above a limit, unless the cause was a "
         "price change, a claim's observed amounts, or a namespace joining a quota",
-    )  # fmt: skip
+    )
     add(
-        "--history", action="store_true",
+        "--history",
+        action="store_true",
         help="also check the index and the corrections of every recorded day of the bill; by "
         "default, a day is checked only at the revision that records it",
-    )  # fmt: skip
+    )
     add("--json", action="store_true", help="print the result as one JSON object")
     options = parser.parse_args(arguments)
     check_etcd_flags(parser, options)
@@ -160,12 +161,7 @@ async def _verify(
 
 
 def _print(
-    span: RevisionRange,
-    verifier: Verifier,
-    violations: Sequence[LedgerViolation],
-    unchecked: range,
-    *,
-    as_json: bool,
+    span: RevisionRange, verifier: Verifier, violations: Sequence[LedgerViolation], unchecked: range, *, as_json: bool
 ) -> None:
     statistics = verifier.statistics
     state = verifier.state

@@ -19,12 +19,7 @@ from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.correction_checks import check_floor, compare_sums, open_days
 from quotaapi.cli.verify.month_checks import index_keys, is_prunable, overflow_keys
 from quotaapi.cli.verify.stored_books import Day, read_days
-from quotaapi.cli.verify.stored_corrections import (
-    CorrectedSums,
-    StoredCorrection,
-    read_sums,
-    split_sums_key,
-)
+from quotaapi.cli.verify.stored_corrections import CorrectedSums, StoredCorrection, read_sums, split_sums_key
 
 
 class HistoryCheck:
@@ -83,11 +78,6 @@ class HistoryCheck:
         for key in sorted({*self._corrected, *self._stored_sums}):
             namespace, first, _ = split_sums_key(key)
             if first >= self._oldest_day:
-                compare_sums(
-                    key,
-                    self._corrected[key],
-                    self._stored_sums.get(key, CorrectedSums()),
-                    self.findings,
-                )
+                compare_sums(key, self._corrected[key], self._stored_sums.get(key, CorrectedSums()), self.findings)
             days = open_days(namespace, self._ledgers) | self._corrected_days[key]
             check_floor(key, days, self._corrected[key], self._oldest_day, self.findings)

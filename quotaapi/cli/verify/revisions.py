@@ -120,10 +120,7 @@ async def _check_history(backend: Backend, revision: int, verifier: Verifier) ->
 
 
 async def _follow(
-    backend: Backend,
-    span: RevisionRange,
-    verifier: Verifier,
-    report: Callable[[LedgerViolation], None],
+    backend: Backend, span: RevisionRange, verifier: Verifier, report: Callable[[LedgerViolation], None]
 ) -> None:
     """Watches etcd, and passes the revisions to the verifier, starting after `span.first` and
     ending with `span.last`.

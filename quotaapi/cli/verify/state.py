@@ -20,13 +20,7 @@ from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 
 from admission.charged_kinds import CHARGED_KINDS
-from apis.garden.storage_keys import (
-    LEDGERS,
-    NAMESPACE_LEDGERS,
-    namespace_of_ledger,
-    parse_object_key,
-    split_object_key,
-)
+from apis.garden.storage_keys import LEDGERS, NAMESPACE_LEDGERS, namespace_of_ledger, parse_object_key, split_object_key
 from apis.garden.v1beta1.gardener.secretbindings import allows_missing
 from apis.meta.storage.record import Record
 from apis.meta.types.units import Nanos, Sums

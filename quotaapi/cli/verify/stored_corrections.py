@@ -104,10 +104,7 @@ def read_sums(record: Record | None) -> CorrectedSums:
 
 
 def _period_sums(stored: Mapping[str, Mapping[str, str]]) -> PeriodSums:
-    return {
-        **no_sums(),
-        **{STORED_PERIODS[name]: read_amounts(spent, NanoMillis) for name, spent in stored.items()},
-    }
+    return {**no_sums(), **{STORED_PERIODS[name]: read_amounts(spent, NanoMillis) for name, spent in stored.items()}}
 
 
 def _entries(stored: Object) -> Entries:

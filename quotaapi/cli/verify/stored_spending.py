@@ -116,10 +116,7 @@ def daily_steps(rate: Sums[Nanos], start: int, until: int) -> Iterator[tuple[int
     """
     while start < until:
         end = min(until, start - start % DAY + DAY)
-        yield (
-            end,
-            Sums({metric: NanoMillis(nanos * (end - start)) for metric, nanos in rate.items()}),
-        )
+        yield (end, Sums({metric: NanoMillis(nanos * (end - start)) for metric, nanos in rate.items()}))
         start = end
 
 

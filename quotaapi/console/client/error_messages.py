@@ -15,14 +15,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import objections_of, shortages_o
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.text.names import metric_word
-from quotaapi.kube.errors import (
-    AlreadyExists,
-    Conflict,
-    KubeError,
-    KubeUnavailable,
-    NotFound,
-    Unauthorized,
-)
+from quotaapi.kube.errors import AlreadyExists, Conflict, KubeError, KubeUnavailable, NotFound, Unauthorized
 
 _LABELS: Final = {
     "additionalLifetimeDays": "Days of lifetime",

@@ -151,10 +151,7 @@ class Bill(Report):
     def largest_first(self, metric: str) -> list[BillRow]:
         """Sorts the listed rows by their spending. Corrections stay below their group, or else come last."""
         if not self.groups_namespaces:
-            return sorted(
-                self.listed_rows,
-                key=lambda row: (bool(row.correction), not row.name, -row.shown(metric)),
-            )
+            return sorted(self.listed_rows, key=lambda row: (bool(row.correction), not row.name, -row.shown(metric)))
         net = {row.name: row.net.get(metric, 0) for row in self.rows if not row.correction}
         return sorted(self.listed_rows, key=lambda row: -net.get(row.name, 0))
 

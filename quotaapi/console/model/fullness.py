@@ -6,13 +6,7 @@ from datetime import datetime
 from typing import Final, cast
 
 from apis.garden.v1beta1.quotas.appliedquota import currency_of, with_currency
-from apis.garden.v1beta1.wire.quota import (
-    RawAnyQuota,
-    RawAppliedQuota,
-    RawAppliedQuotaStatus,
-    RawBudget,
-    RawQuota,
-)
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawAppliedQuotaStatus, RawBudget, RawQuota
 from apis.meta.unstructured import own_namespace, text_at
 from quotaapi.console.model.limits import (
     AppliedBudget,
@@ -59,10 +53,7 @@ class Fullness:
 
 
 def of_quota(
-    quota: RawQuota,
-    in_namespaces: Sequence[RawAppliedQuota] | None,
-    now: datetime | None = None,
-    currency: str = "",
+    quota: RawQuota, in_namespaces: Sequence[RawAppliedQuota] | None, now: datetime | None = None, currency: str = ""
 ) -> Fullness:
     """Returns how close a Quota is to its limits and budgets.
 
@@ -93,14 +84,8 @@ def of_namespace(applied: RawAppliedQuota, now: datetime) -> Fullness:
     Shared budgets are left out.
     """
     if is_shared(applied):
-        status: RawAppliedQuotaStatus = {
-            "hard": applied["status"]["hard"],
-            "used": applied["status"]["usedHere"],
-        }
-        applied = applied | {
-            "spec": applied["spec"] | {"budget": cast("RawBudget", {})},
-            "status": status,
-        }
+        status: RawAppliedQuotaStatus = {"hard": applied["status"]["hard"], "used": applied["status"]["usedHere"]}
+        applied = applied | {"spec": applied["spec"] | {"budget": cast("RawBudget", {})}, "status": status}
     budgets = first_to_run_out(applied_budgets([applied], now))
     return Fullness(own_namespace(applied), applied, applied_limits([applied]), budgets)
 

@@ -65,10 +65,7 @@ def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppl
     others = companions(quota, applied)
     earlier = request["status"]["granted"] if is_granted(request) else {}
     found = []
-    for limits_of, path in (
-        (applied_limits, ("metrics",)),
-        (_budgets_as_limits, ("budget", "metrics")),
-    ):
+    for limits_of, path in ((applied_limits, ("metrics",)), (_budgets_as_limits, ("budget", "metrics"))):
         asked = _nanos(terms, path)
         replaced = _nanos(earlier, path)
         for own in limits_of([quota]):

@@ -19,13 +19,7 @@ from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
-from quotaapi.console.model.limits import (
-    AppliedBudget,
-    AppliedLimit,
-    applied_budgets,
-    applied_limits,
-    is_requestable,
-)
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits, is_requestable
 from quotaapi.console.text.names import quota_name_of
 
 

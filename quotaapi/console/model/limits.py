@@ -12,13 +12,7 @@ from apis.garden.v1beta1.common.amounts import PlainUnit, in_one_unit
 from apis.garden.v1beta1.common.fields import Action, action_of
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of_limit
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
-from apis.garden.v1beta1.quotas.budget import (
-    DEFAULT_GRACE_PERIOD,
-    WhenSpent,
-    budget_metrics,
-    period_of,
-    when_spent_of,
-)
+from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, WhenSpent, budget_metrics, period_of, when_spent_of
 from apis.garden.v1beta1.quotas.budget_use import BudgetUse, uses_at
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
@@ -265,12 +259,7 @@ def is_requestable(quota: RawAnyQuota) -> bool:
 def applied_limits(quotas: Iterable[RawAnyQuota]) -> list[AppliedLimit]:
     """Returns all limits of the given AppliedQuotas. Each quota's limits are sorted by name."""
     return [
-        AppliedLimit(
-            quota,
-            name,
-            Quantity.parse(hard),
-            nanos_of(text_at(quota, "status", "used", name) or "0"),
-        )
+        AppliedLimit(quota, name, Quantity.parse(hard), nanos_of(text_at(quota, "status", "used", name) or "0"))
         for quota in quotas
         for name, hard in sorted(hard_limits(quota).items())
     ]
@@ -309,15 +298,7 @@ def declared_budgets(quota: RawAnyQuota, now: datetime) -> list[AppliedBudget]:
     """Returns the budgets in the spec of a Quota or AppliedQuota, as if nothing had been spent yet."""
     currency = currency_of(quota)
     uses = (
-        BudgetUse(
-            name,
-            format_of_limit(name, hard) == "BinarySI",
-            nano_hours_of(hard),
-            ZERO,
-            ZERO,
-            None,
-            currency,
-        )
+        BudgetUse(name, format_of_limit(name, hard) == "BinarySI", nano_hours_of(hard), ZERO, ZERO, None, currency)
         for name, hard in budget_metrics(quota, "spec").items()
     )
     return first_to_run_out(AppliedBudget(quota, use.name, use, now) for use in uses)

@@ -5,9 +5,7 @@ from typing import cast
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.quotas.budget import budget_metrics
-from apis.garden.v1beta1.reports.groupings import (
-    Groupings,
-)
+from apis.garden.v1beta1.reports.groupings import Groupings
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import ReadOnlyObject

@@ -20,12 +20,7 @@ from quotaapi.console.text.display import terms_words
 
 
 async def confirm(
-    session: Session,
-    request: RawQuotaRequest,
-    decision: Object,
-    warnings: Sequence[str],
-    *,
-    ask: bool,
+    session: Session, request: RawQuotaRequest, decision: Object, warnings: Sequence[str], *, ask: bool
 ) -> None:
     """Shows the request, the effects of the decision and the server's `warnings` on standard error.
 

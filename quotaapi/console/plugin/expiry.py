@@ -24,12 +24,7 @@ from quotaapi.console.model.charged import CLAIM, CLUSTER, ChargedObject, of_usa
 from quotaapi.console.model.lifetime_extension import Bound, bounds_of
 from quotaapi.console.plugin.overview import no_access
 from quotaapi.console.plugin.requests import read_requests
-from quotaapi.console.plugin.scope import (
-    Choice,
-    chosen_quotas,
-    chosen_usages,
-    warn_of_unread,
-)
+from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import View
 from quotaapi.console.plugin.words import at_most, counted, time_left
@@ -53,12 +48,7 @@ class Ending:
     def value(self) -> Object:
         """Returns the item for `-o json` and `-o yaml`."""
         expires = format_rfc3339(self.time)
-        return {
-            "kind": self.kind,
-            "name": self.name,
-            "expirationTime": expires,
-            "owner": self.owner,
-        }
+        return {"kind": self.kind, "name": self.name, "expirationTime": expires, "owner": self.owner}
 
 
 async def read_endings(session: Session, only: Choice, before: datetime) -> list[Ending]:
@@ -87,12 +77,7 @@ def endings(objects: Iterable[ChargedObject], requests: Iterable[RawQuotaRequest
         if obj.expires and not obj.terminating
     ]
     found += [
-        Ending(
-            parse_rfc3339(until),
-            full_name(request),
-            GRANT,
-            request["status"].get("requestedBy", ""),
-        )
+        Ending(parse_rfc3339(until), full_name(request), GRANT, request["status"].get("requestedBy", ""))
         for request in requests
         if is_granted(request) and (until := request["status"].get("granted", {}).get("expirationTime", ""))
     ]

@@ -128,12 +128,7 @@ async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[Q
     for request in requests:
         by_quota[quota_of(request)].append(request)
     return [
-        QuotaSummary(
-            quota,
-            applied.get(namespace_and_name(quota)),
-            by_quota[namespace_and_name(quota)],
-            currency,
-        )
+        QuotaSummary(quota, applied.get(namespace_and_name(quota)), by_quota[namespace_and_name(quota)], currency)
         for quota in quotas
     ]
 

@@ -35,10 +35,7 @@ class QuotaSummary:
     @property
     def fullest(self) -> AppliedLimit | AppliedBudget | None:
         """The limit or budget with the highest usage, or None if there is none or the usage is unknown."""
-        candidates: list[AppliedLimit | AppliedBudget] = [
-            *self.fullness.budgets,
-            *self.fullness.limits,
-        ]
+        candidates: list[AppliedLimit | AppliedBudget] = [*self.fullness.budgets, *self.fullness.limits]
         if not self.fullness.measured:
             return None
         return max(candidates, key=lambda limit: (limit.percent, limit.level == "over"), default=None)
@@ -125,19 +122,11 @@ def _print_limit_rows(view: View, quotas: Sequence[QuotaSummary]) -> None:
     for summary in quotas:
         unnamed = "<all>" if is_shared(summary.quota) else "<each>"
         limit_rows += [
-            {
-                **gauges.limit_row(limit),
-                "Namespace": _namespace(limit) or unnamed,
-                **_action(summary),
-            }
+            {**gauges.limit_row(limit), "Namespace": _namespace(limit) or unnamed, **_action(summary)}
             for limit in summary.fullness.limits
         ]
         budget_rows += [
-            {
-                **gauges.budget_row(budget),
-                "Namespace": _namespace(budget) or unnamed,
-                **_action(summary),
-            }
+            {**gauges.budget_row(budget), "Namespace": _namespace(budget) or unnamed, **_action(summary)}
             for budget in summary.fullness.budgets
         ]
     gauges.print_rows(view, [_without_empty(rows, "Action") for rows in (limit_rows, budget_rows)])

@@ -12,24 +12,10 @@ from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.view import GAP, Row, View, note
 from quotaapi.console.readers.quota_reader import QuotaKey
-from quotaapi.console.readers.refusals import (
-    OTHER_WORKLOADS,
-    Refusal,
-    RefusalQuery,
-    read_refusals,
-)
+from quotaapi.console.readers.refusals import OTHER_WORKLOADS, Refusal, RefusalQuery, read_refusals
 from quotaapi.console.text.names import metric_word
 
-_RANKED: Final = (
-    "namespace",
-    "workload",
-    "action",
-    "count",
-    "metric",
-    "requested",
-    "last",
-    "quota",
-)
+_RANKED: Final = ("namespace", "workload", "action", "count", "metric", "requested", "last", "quota")
 """The columns from the most important to the least."""
 
 _MIN_WORKLOAD_WIDTH: Final = 19

@@ -210,21 +210,11 @@ async def read_requests(
         full_name(request): cast("RawQuotaRequest", {**kind, **request})
         for request in (*(for_quotas or ()), *(own or ()))
     }
-    return sorted(
-        found.values(),
-        key=lambda request: (request["status"]["phase"] != PENDING, full_name(request)),
-    )
+    return sorted(found.values(), key=lambda request: (request["status"]["phase"] != PENDING, full_name(request)))
 
 
 async def approve(
-    session: Session,
-    name: str,
-    terms: Terms,
-    *,
-    uid: str,
-    message: str,
-    yes: bool,
-    quota: QuotaKey | None = None,
+    session: Session, name: str, terms: Terms, *, uid: str, message: str, yes: bool, quota: QuotaKey | None = None
 ) -> RawQuotaRequest:
     """Shows a QuotaRequest, asks for confirmation, and grants it.
 

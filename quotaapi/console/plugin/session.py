@@ -126,10 +126,7 @@ class Session:
 
 @asynccontextmanager
 async def connect(
-    kubeconfig: Kubeconfig | None,
-    overrides: Overrides,
-    namespace: str | None,
-    clock: Clock = utc_now,
+    kubeconfig: Kubeconfig | None, overrides: Overrides, namespace: str | None, clock: Clock = utc_now
 ) -> AsyncIterator[Session]:
     """Opens a session. If `namespace` is None, the kubeconfig context's namespace is used. Raises
     ClusterAccessError.

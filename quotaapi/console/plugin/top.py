@@ -17,13 +17,7 @@ from apis.meta.types.quantity import NANOS
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
 from quotaapi.console.plugin.overview import no_access, warn_of_unenforced
-from quotaapi.console.plugin.ranking import (
-    NAME,
-    TOTAL,
-    Consumer,
-    Ranking,
-    sort_metric,
-)
+from quotaapi.console.plugin.ranking import NAME, TOTAL, Consumer, Ranking, sort_metric
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.top_objects import of_objects

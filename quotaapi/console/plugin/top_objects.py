@@ -37,13 +37,7 @@ def of_objects(rows: Sequence[UsageRow], here: str) -> list[Ranking]:
 def _consumer(obj: ChargedObject, here: str, show_cluster: bool) -> Consumer:
     name = obj.name_from(here)
     # Each row is one object, so a column that counts them would say nothing.
-    hidden = {
-        "shoots",
-        "pods",
-        "count/pods",
-        "persistentvolumeclaims",
-        "count/persistentvolumeclaims",
-    }
+    hidden = {"shoots", "pods", "count/pods", "persistentvolumeclaims", "count/persistentvolumeclaims"}
     if obj.kind == CLAIM:
         hidden = set()
     if obj.not_running:

@@ -43,11 +43,7 @@ class View:
             parts = [line]
             if self.is_terminal and len(line) > self.width:
                 parts = textwrap.wrap(
-                    line,
-                    self.width,
-                    subsequent_indent=" " * hanging,
-                    break_long_words=False,
-                    break_on_hyphens=False,
+                    line, self.width, subsequent_indent=" " * hanging, break_long_words=False, break_on_hyphens=False
                 )
             self.styled(Text("\n".join(parts), style=style))
 

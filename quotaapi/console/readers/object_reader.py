@@ -73,11 +73,7 @@ class ChargedObjects:
 
 
 async def charged(
-    asker: Asker,
-    scope: UsageQuery,
-    queries: Sequence[ObjectQuery] = EVERYTHING,
-    *,
-    expiring: bool = False,
+    asker: Asker, scope: UsageQuery, queries: Sequence[ObjectQuery] = EVERYTHING, *, expiring: bool = False
 ) -> ChargedObjects:
     """Reads the objects that count against quotas. Each object is returned once. Raises KubeError.
 

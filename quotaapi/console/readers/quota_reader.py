@@ -96,13 +96,7 @@ async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
     """
     if not (namespace or asker.everywhere or asker.home):
         return []
-    return (
-        cast(
-            "list[RawQuota] | None",
-            await if_allowed(asker.items("quotas", namespace or asker.home)),
-        )
-        or []
-    )
+    return cast("list[RawQuota] | None", await if_allowed(asker.items("quotas", namespace or asker.home))) or []
 
 
 async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
@@ -160,8 +154,7 @@ async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
     """Returns a namespace's AppliedQuotas. Raises Forbidden if the user may not see any."""
     try:
         return NamespaceQuotas(
-            cast("list[RawAppliedQuota]", await asker.items("appliedquotas", namespace)),
-            complete=True,
+            cast("list[RawAppliedQuota]", await asker.items("appliedquotas", namespace)), complete=True
         )
     except Forbidden:
         own = map(namespace_and_name, await own_quotas(asker))
@@ -265,10 +258,7 @@ async def bindings_for(asker: Asker, quota: RawQuota) -> list[Object] | None:
     """Returns the bindings that refer to a Quota, or None if the user may not see them."""
     if (listed := await if_allowed(listed_bindings(asker))) is None:
         return await _reported_bindings(asker, [namespace_and_name(quota)])
-    return sorted(
-        (binding for binding in listed if namespace_and_name(quota) in quotas_of(binding)),
-        key=own_namespace,
-    )
+    return sorted((binding for binding in listed if namespace_and_name(quota) in quotas_of(binding)), key=own_namespace)
 
 
 async def _reported_bindings(asker: Asker, quotas: Iterable[QuotaKey], namespace: str = "") -> list[Object] | None:

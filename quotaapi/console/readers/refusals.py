@@ -193,12 +193,7 @@ async def _answers(asker: Asker, query: RefusalQuery, *, group_by: str = "", lim
         "limit": str(limit or MAX_LIMIT),
     }
     request = ReportRequest(
-        REFUSAL.plural,
-        REFUSAL.plural,
-        parameters,
-        query.quota,
-        query.namespace,
-        all_pages=not limit,
+        REFUSAL.plural, REFUSAL.plural, parameters, query.quota, query.namespace, all_pages=not limit
     )
     return await read_allowed_parts(asker, request, lambda listing: bool(listing.items))
 

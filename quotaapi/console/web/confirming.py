@@ -35,11 +35,7 @@ def spec_writer(
     The patch fails if the stored spec is no longer `old`. Any JSON patch operations in `more` are added to
     the patch.
     """
-    patch = [
-        {"op": "test", "path": "/spec", "value": old},
-        {"op": "replace", "path": "/spec", "value": new},
-        *more,
-    ]
+    patch = [{"op": "test", "path": "/spec", "value": old}, {"op": "replace", "path": "/spec", "value": new}, *more]
     path = path_of(plural, visit.namespace, visit.name)
     return partial(visit.call, "PATCH", path, patch, content_type="application/json-patch+json")
 

@@ -37,13 +37,7 @@ from quotaapi.console.model.limits import (
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.usage_reports import read_currency
-from quotaapi.console.text.display import (
-    amounts_words,
-    estimate_text,
-    relative_time,
-    visible,
-    why_not_enforced,
-)
+from quotaapi.console.text.display import amounts_words, estimate_text, relative_time, visible, why_not_enforced
 from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
@@ -113,10 +107,7 @@ def urgency(text: str, now: datetime) -> str:
 
 def approver_command(user: str) -> str:
     """Returns the kubectl command that gives an administrator the role for deciding quota requests."""
-    binding = (
-        "clusterrolebinding",
-        f"approver:{user.replace('/', '-').replace('%', '-') or 'USER'}",
-    )
+    binding = ("clusterrolebinding", f"approver:{user.replace('/', '-').replace('%', '-') or 'USER'}")
     options = ("--clusterrole=quotaapi:approver", f"--user={user or 'USER'}")
     return shlex.join(("kubectl", "create", *binding, *options))
 

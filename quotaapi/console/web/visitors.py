@@ -117,8 +117,7 @@ class ProxyLogin(Login):
         scheme, _, token = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not token or not token.isascii():
             raise web.HTTPUnauthorized(
-                text="The proxy did not send a bearer token.",
-                headers={"WWW-Authenticate": "Bearer"},
+                text="The proxy did not send a bearer token.", headers={"WWW-Authenticate": "Bearer"}
             )
         # oauth2-proxy passes on its session cookie, with a suffix if it had to be split.
         has_session = any(name.startswith("_oauth2_proxy") for name in request.cookies)

@@ -25,18 +25,8 @@ from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.selection import MAX_QUOTAS
 from admission.quota.model.spending import millis_of
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
-from admission.quota.write_rules.idle_spending import (
-    Disposal,
-    IdleDisposal,
-    disposal_of,
-    ledger_key_of,
-)
-from apis.garden.storage_keys import (
-    IDLE_SPENDING,
-    NAMESPACE_LEDGERS,
-    resource_prefix,
-    split_object_key,
-)
+from admission.quota.write_rules.idle_spending import Disposal, IdleDisposal, disposal_of, ledger_key_of
+from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS, resource_prefix, split_object_key
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts

@@ -26,12 +26,7 @@ from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform
 from quotaapi.apiserver.registry.rest import Rest
-from quotaapi.controllers.orphans.owner_graph import (
-    FOREGROUND,
-    ORPHAN,
-    GraphNode,
-    OwnerGraph,
-)
+from quotaapi.controllers.orphans.owner_graph import FOREGROUND, ORPHAN, GraphNode, OwnerGraph
 from quotaapi.controllers.runtime.context import ControllerContext, controller_user
 from quotaapi.controllers.runtime.controller import Controller, Watch
 from storage.interface import Event
@@ -41,8 +36,7 @@ _log = logging.getLogger(__name__)
 USER: Final = controller_user("garbage-collector")
 
 _COLLECTED = metrics.counter(
-    "quotaapi_garbage_collected_total",
-    "Number of objects deleted because their owners no longer exist.",
+    "quotaapi_garbage_collected_total", "Number of objects deleted because their owners no longer exist."
 )
 
 

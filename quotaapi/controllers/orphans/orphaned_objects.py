@@ -14,9 +14,7 @@ from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta import metrics
 from quotaapi.controllers.runtime.context import ControllerContext
-from quotaapi.controllers.runtime.controller import (
-    Controller,
-)
+from quotaapi.controllers.runtime.controller import Controller
 from quotaapi.kube.controller_loop import Again
 
 _log = logging.getLogger(__name__)
@@ -24,8 +22,7 @@ _log = logging.getLogger(__name__)
 _PLURALS: Final = tuple(kind.plural for kind in RESOURCES if kind.namespaced and kind.is_stored)
 
 _ORPHANED = metrics.gauge(
-    "quotaapi_orphaned_objects",
-    "Number of objects in namespaces that no longer exist. Only the leader reports it.",
+    "quotaapi_orphaned_objects", "Number of objects in namespaces that no longer exist. Only the leader reports it."
 )
 
 
@@ -60,8 +57,9 @@ async def _report(context: ControllerContext, namespaces: NamespaceLookup) -> No
                 "namespace %s does not exist but still has %d objects, and its Shoots and claims "
                 "still count against quotas. To clean up, create the namespace again and then "
                 "delete it",
-                name, counts[name],
-            )  # fmt: skip
+                name,
+                counts[name],
+            )
     _ORPHANED.set(sum(counts[name] for name in missing))
 
 

@@ -24,12 +24,7 @@ from admission.enforcement.condition import judge
 from admission.quota.model.selection import Selection, Selectors
 from admission.quota.write_rules import readiness
 from admission.quota.write_rules.namespace_change import NamespaceChange, NamespaceRemoval
-from apis.garden.storage_keys import (
-    NAMESPACE_LEDGERS,
-    namespace_of_ledger,
-    resource_prefix,
-    split_object_key,
-)
+from apis.garden.storage_keys import NAMESPACE_LEDGERS, namespace_of_ledger, resource_prefix, split_object_key
 from apis.garden.v1beta1.gardener.cloudprofile import CLOUD_PROFILE
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.meter import METER
@@ -41,14 +36,7 @@ from apis.meta.unstructured import at
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.controllers.runtime.context import ControllerContext, PacedWriter
-from quotaapi.controllers.runtime.controller import (
-    ALL,
-    EXPECTED,
-    Controller,
-    Watch,
-    for_each,
-    indexes_changed,
-)
+from quotaapi.controllers.runtime.controller import ALL, EXPECTED, Controller, Watch, for_each, indexes_changed
 from quotaapi.kube.controller_loop import Again
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
@@ -151,9 +139,7 @@ class _Selections:
         behind: set[str] = set()
         try:
             await for_each(
-                changed,
-                lambda name: self._follow(name, seen[name], selectors, behind),
-                CONCURRENT_NAMESPACES,
+                changed, lambda name: self._follow(name, seen[name], selectors, behind), CONCURRENT_NAMESPACES
             )
         except EXPECTED:
             await self._report(quotas, seen, behind, selectors)
@@ -232,11 +218,7 @@ class _Selections:
             behind |= waiting
 
     async def _report(
-        self,
-        quotas: Sequence[Record],
-        seen: Mapping[str, _Seen],
-        behind: set[str],
-        selectors: Selectors,
+        self, quotas: Sequence[Record], seen: Mapping[str, _Seen], behind: set[str], selectors: Selectors
     ) -> bool:
         """Sets the `Ready` and `Enforced` conditions of the quotas. Returns whether any quota had to be updated."""
         has_reported = False

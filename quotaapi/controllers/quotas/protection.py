@@ -21,14 +21,7 @@ from apis.group import GROUP
 from apis.meta.values import Object
 from quotaapi.controllers.quotas.grant_expiration import end_request
 from quotaapi.controllers.runtime.context import ControllerContext, controller_user
-from quotaapi.controllers.runtime.controller import (
-    Controller,
-    Watch,
-    for_each,
-    indexed,
-    indexes_changed,
-    watched_keys,
-)
+from quotaapi.controllers.runtime.controller import Controller, Watch, for_each, indexed, indexes_changed, watched_keys
 from quotaapi.quotaserver.lookups import CacheReferenceIndex
 from storage.interface import Event
 

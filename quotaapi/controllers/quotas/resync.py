@@ -20,20 +20,14 @@ from typing import Final
 
 from admission.quota.model.usage import encode
 from admission.quota.recount import Recount
-from admission.quota.write_rules.repair_change import (
-    LedgerDiscrepancy,
-    LedgerKind,
-    LedgerRepair,
-)
+from admission.quota.write_rules.repair_change import LedgerDiscrepancy, LedgerKind, LedgerRepair
 from apis.garden.storage_keys import LEDGERS
 from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.storage.record import InconsistentRecord
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.runtime.context import ControllerContext
-from quotaapi.controllers.runtime.controller import (
-    Controller,
-)
+from quotaapi.controllers.runtime.controller import Controller
 from quotaapi.kube.controller_loop import Again
 from storage.paging import read_pages
 
@@ -108,9 +102,8 @@ def _report(findings: Sequence[LedgerDiscrepancy], reported: set[str]) -> None:
             counted = finding.kind not in (LedgerKind.USAGE, LedgerKind.QUOTA)
             count = f"{finding.count} and " if counted else ""
             _log.error(
-                "drift: %s has %s, but should have %s%s",
-                finding.key, finding.found, count, encode(finding.used),
-            )  # fmt: skip
+                "drift: %s has %s, but should have %s%s", finding.key, finding.found, count, encode(finding.used)
+            )
 
 
 async def _repair(context: ControllerContext, finding: LedgerDiscrepancy) -> None:
@@ -125,6 +118,5 @@ async def _repair(context: ControllerContext, finding: LedgerDiscrepancy) -> Non
         return
     _LEDGER_REPAIRED.inc(finding.drift)
     _log.log(
-        logging.WARNING if finding.drift else logging.DEBUG,
-        "repaired %s %s", finding.kind.name.lower(), finding.key,
-    )  # fmt: skip
+        logging.WARNING if finding.drift else logging.DEBUG, "repaired %s %s", finding.kind.name.lower(), finding.key
+    )

@@ -17,12 +17,7 @@ from apis.meta.storage.transactor import Transactor
 from apis.meta.token_bucket import TokenBucket
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
-from quotaapi.apiserver.registry.request_options import (
-    DeleteOptions,
-    Transform,
-    WriteOptions,
-    Written,
-)
+from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
 from quotaapi.apiserver.registry.store import Store
 from storage.interface import Backend, Reader
 

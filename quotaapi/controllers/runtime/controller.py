@@ -172,10 +172,7 @@ async def watched_keys(context: ControllerContext, *watches: Watch) -> list[str]
 
 
 def object_controller(
-    name: str,
-    context: ControllerContext,
-    watch: Watch,
-    reconcile: Callable[[Record], Awaitable[Again]],
+    name: str, context: ControllerContext, watch: Watch, reconcile: Callable[[Record], Awaitable[Again]]
 ) -> Controller:
     """Returns a controller that calls `reconcile` for each watched object.
 

@@ -44,9 +44,7 @@ LeaderTask = Callable[[], Coroutine[Any, Any, None]]
 
 _LEADER_TERMS = metrics.counter("quotaapi_leader_terms_total", "Number of times that this replica became the leader.")
 _LEADER = metrics.gauge(
-    "quotaapi_leader",
-    "1 if this replica is the leader, and so runs the controllers.",
-    stability="BETA",
+    "quotaapi_leader", "1 if this replica is the leader, and so runs the controllers.", stability="BETA"
 )
 
 

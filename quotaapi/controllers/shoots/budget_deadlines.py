@@ -37,12 +37,7 @@ from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.quotas.usage_refresh import ledger_and_quota
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import ALL, Controller, Watch, for_each, indexes_changed
-from quotaapi.controllers.shoots.shoot_updates import (
-    LIFETIME_USER,
-    Proposal,
-    propose_expiration,
-    update_shoot,
-)
+from quotaapi.controllers.shoots.shoot_updates import LIFETIME_USER, Proposal, propose_expiration, update_shoot
 from quotaapi.kube.controller_loop import Again
 from storage.interface import Event, Reader
 
@@ -78,10 +73,7 @@ def budget_deadlines(context: ControllerContext, grace: timedelta) -> Controller
 
 
 async def update_deadlines(
-    context: ControllerContext,
-    key: str,
-    quotas: Collection[tuple[str, str]] = (),
-    grace: timedelta = timedelta(),
+    context: ControllerContext, key: str, quotas: Collection[tuple[str, str]] = (), grace: timedelta = timedelta()
 ) -> bool:
     """Updates the budget deadlines of one shoot. `key` is the shoot's storage key.
 

@@ -42,19 +42,8 @@ from apis.meta.storage.transaction import TooLarge
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.runtime.context import ControllerContext
-from quotaapi.controllers.runtime.controller import (
-    Controller,
-    Watch,
-    for_each,
-    indexed,
-    indexes_changed,
-)
-from quotaapi.controllers.shoots.shoot_updates import (
-    LIFETIME_USER,
-    Proposal,
-    propose_expiration,
-    update_shoot,
-)
+from quotaapi.controllers.runtime.controller import Controller, Watch, for_each, indexed, indexes_changed
+from quotaapi.controllers.shoots.shoot_updates import LIFETIME_USER, Proposal, propose_expiration, update_shoot
 from storage.interface import Event, Expired, Facts, ListOptions
 
 _log = logging.getLogger(__name__)

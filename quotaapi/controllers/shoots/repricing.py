@@ -35,8 +35,7 @@ from storage.interface import Event
 USER: Final = controller_user("repricing")
 
 _REPRICED = metrics.counter(
-    "quotaapi_shoots_repriced_total",
-    "Number of Shoots whose cost was recomputed after a price change.",
+    "quotaapi_shoots_repriced_total", "Number of Shoots whose cost was recomputed after a price change."
 )
 
 
@@ -68,10 +67,7 @@ async def _propose(context: ControllerContext, _record: Record, shoot: Object) -
     async def commit(record: Record) -> bool:
         change = Repricing(record, shoot, context.evaluator.views)
         committed = await context.evaluator.admit_change(
-            change,
-            path=change.path,
-            seen=Snapshot(record.key, record),
-            fencing_token=context.fencing_token(),
+            change, path=change.path, seen=Snapshot(record.key, record), fencing_token=context.fencing_token()
         )
         return committed is not None
 

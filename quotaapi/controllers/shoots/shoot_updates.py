@@ -28,10 +28,7 @@ anything.
 
 
 async def update_shoot(
-    context: ControllerContext,
-    user: UserInfo,
-    key: str,
-    propose: Callable[[Record, Object], Awaitable[Proposal]],
+    context: ControllerContext, user: UserInfo, key: str, propose: Callable[[Record, Object], Awaitable[Proposal]]
 ) -> bool:
     """Updates a shoot, and returns whether anything was written.
 

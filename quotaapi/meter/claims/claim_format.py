@@ -13,13 +13,7 @@ from typing import Final, NamedTuple, cast
 from admission.meter_pricing.claim_items import parts_in
 from admission.quota.model.usage import decode, encode
 from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, metered_name
-from apis.garden.v1beta1.wire.quotaclaim import (
-    RawEviction,
-    RawNode,
-    RawNodeLabel,
-    RawQuotaClaim,
-    RawQuotaClaimStatus,
-)
+from apis.garden.v1beta1.wire.quotaclaim import RawEviction, RawNode, RawNodeLabel, RawQuotaClaim, RawQuotaClaimStatus
 from apis.group import GROUP
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -149,12 +143,7 @@ def reservations_annotation(requests: tuple[AdmittedRequest, ...]) -> str | None
     entries = []
     for request in requests:
         base = request.base or Version("", "")
-        entry = {
-            "id": request.id,
-            "uid": base.uid,
-            "resourceVersion": base.resource_version,
-            "forPod": request.for_pod,
-        }
+        entry = {"id": request.id, "uid": base.uid, "resourceVersion": base.resource_version, "forPod": request.for_pod}
         non_empty = {field: value for field, value in entry.items() if value}
         entries.append(non_empty | {"metrics": encode(request.amounts)})
     return codec.encode(entries).decode() if entries else None

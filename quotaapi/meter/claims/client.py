@@ -66,24 +66,14 @@ class ClaimStore:
     """
 
     def __init__(
-        self,
-        server: Batcher,
-        settings: MeterSettings,
-        resource: ApiResource,
-        shoot: Object | None,
-        *,
-        is_member: bool,
+        self, server: Batcher, settings: MeterSettings, resource: ApiResource, shoot: Object | None, *, is_member: bool
     ) -> None:
         self._is_member = is_member
         self._server = server
         self._settings = settings
         self._resource = resource
         self._shoot = shoot
-        self._ref = {
-            "cluster": settings.cluster,
-            "group": resource.group,
-            "resource": resource.plural,
-        }
+        self._ref = {"cluster": settings.cluster, "group": resource.group, "resource": resource.plural}
         self.collection = CLAIMS.path(settings.shoot[0] if settings.shoot else "")
         self.selector = ",".join(
             f"spec.objectRef.{name}={escape_field_value(text)}" for name, text in self._ref.items()
@@ -329,10 +319,7 @@ def _in_spec(state: ClaimState) -> object:
 
 
 def _status_patch(before: ClaimState, after: ClaimState) -> Object:
-    fields = {
-        "observed": (before.observed, after.observed),
-        "running": (before.running, after.running),
-    }
+    fields = {"observed": (before.observed, after.observed), "running": (before.running, after.running)}
     status: Object = {name: _replacing(old, new) for name, (old, new) in fields.items() if old != new}
     if before.node != after.node:
         status["node"] = after.node and node_status(after.node)

@@ -26,13 +26,7 @@ class ClaimInformer(Informer[Claim]):
         listed: Callable[[], None],
     ) -> None:
         super().__init__(
-            server,
-            store.collection,
-            parse_claim,
-            changed,
-            listed=listed,
-            selector=store.selector,
-            key=self._listed_key,
+            server, store.collection, parse_claim, changed, listed=listed, selector=store.selector, key=self._listed_key
         )
         self._object_key = store.object_key
         self._touch = changed

@@ -346,6 +346,5 @@ class Reservations:
     def next_read(self) -> float | None:
         """The monotonic time at which the next read is due, or None if all reservations have expired."""
         return min(
-            (reservation.due for reservation in self._reservations.values() if not reservation.passed),
-            default=None,
+            (reservation.due for reservation in self._reservations.values() if not reservation.passed), default=None
         )

@@ -53,10 +53,7 @@ class Nodes:
     """
 
     def __init__(
-        self,
-        cluster: KubeClient,
-        label_keys: Sequence[str],
-        changed: Callable[[Callable[[str], bool]], None],
+        self, cluster: KubeClient, label_keys: Sequence[str], changed: Callable[[Callable[[str], bool]], None]
     ) -> None:
         self._cluster = cluster
         self._label_keys = label_keys

@@ -69,10 +69,7 @@ class ClaimController:
             longest_retry_seconds=LONGEST_PAUSE_SECONDS,
         )
         self._backlog_loop: ControllerLoop[str] = ControllerLoop(
-            f"meter/{inventory.name}/backlog",
-            self._charge_backlog,
-            expected=(KubeError,),
-            workers=2,
+            f"meter/{inventory.name}/backlog", self._charge_backlog, expected=(KubeError,), workers=2
         )
         self._reading = asyncio.Semaphore(_LIVE_READS)
         self._reservations: dict[Key, rule.Reservations] = {}

@@ -26,16 +26,7 @@ from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.cluster.hub import directions
 from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.eviction.budgets import ClockSkew, Spent, read_spent, read_spent_in
-from quotaapi.meter.eviction.notices import (
-    Cause,
-    Notice,
-    Step,
-    Target,
-    announced_time,
-    follow,
-    next_step,
-    shown,
-)
+from quotaapi.meter.eviction.notices import Cause, Notice, Step, Target, announced_time, follow, next_step, shown
 from quotaapi.meter.eviction.spenders import Spenders
 from quotaapi.meter.inventory.cache import Inventory
 
@@ -53,8 +44,7 @@ _CONCURRENT_REQUESTS: Final = 8
 
 # Anyone can read the meter's metrics without credentials, so they don't name quotas or namespaces.
 _EVICTIONS: Final = metrics.counter(
-    "quotaapi_meter_evictions_total",
-    "Number of pods that this replica has evicted because of a spent budget.",
+    "quotaapi_meter_evictions_total", "Number of pods that this replica has evicted because of a spent budget."
 )
 _OVERDUE: Final = metrics.gauge(
     "quotaapi_meter_overdue_evictions",

@@ -133,10 +133,7 @@ class Step(Enum):
 
 
 def follow(
-    notices: Mapping[Target, Notice],
-    seen: Mapping[Target, float],
-    unread: Container[Key],
-    now: float,
+    notices: Mapping[Target, Notice], seen: Mapping[Target, float], unread: Container[Key], now: float
 ) -> dict[Target, Notice]:
     """Returns the notices to keep after a round of the evictor. Each newly found target gets a new notice.
 

@@ -83,12 +83,7 @@ class Installation:
         bundle = {"caBundle": b64encode(ca_bundle).decode()}
         if self.url:
             return {"url": self.url + path, **bundle}
-        service = {
-            "namespace": self.namespace,
-            "name": self.service,
-            "port": self.port,
-            "path": path,
-        }
+        service = {"namespace": self.namespace, "name": self.service, "port": self.port, "path": path}
         return {"service": service, **bundle}
 
 
@@ -164,15 +159,9 @@ def _webhooks_with_policy(
     kube-apiserver has to convert the whole object for CEL. A separate webhook saves that work
     for create requests.
     """
-    paths = [
-        resource.plural,
-        *(f"{resource.plural}/{subresource}" for subresource in resource.subresources),
-    ]
+    paths = [resource.plural, *(f"{resource.plural}/{subresource}" for subresource in resource.subresources)]
     selector = dict(resource.namespace_selector)
-    selector["matchExpressions"] = [
-        *map(_without_empty, selector.get("matchExpressions") or ()),
-        *expressions,
-    ]
+    selector["matchExpressions"] = [*map(_without_empty, selector.get("matchExpressions") or ()), *expressions]
     creates, updates = (
         _webhook(
             _webhook_name(resource.name, prefix + domain),

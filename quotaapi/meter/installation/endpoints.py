@@ -197,10 +197,7 @@ async def _admission_review(request: web.BaseRequest, max_bytes: int, decode: Ca
 
 @asynccontextmanager
 async def listening(
-    endpoints: Endpoints,
-    address: tuple[str, int],
-    certificate: ServingCertificate,
-    delay_seconds: float = 0,
+    endpoints: Endpoints, address: tuple[str, int], certificate: ServingCertificate, delay_seconds: float = 0
 ) -> AsyncIterator[int]:
     """Opens the HTTPS port, and yields the port number. Raises OSError if the port can't be opened.
 

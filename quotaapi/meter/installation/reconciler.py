@@ -26,11 +26,7 @@ from quotaapi.kube.errors import Conflict, KubeError
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.objects import find, owner_references, remove
 from quotaapi.meter.installation import configuration
-from quotaapi.meter.installation.configuration import (
-    CLUSTER_ANNOTATION,
-    Installation,
-    InstallationError,
-)
+from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, Installation, InstallationError
 from quotaapi.meter.installation.credentials import TOKEN_RENEWAL_SECONDS, WebhookSecret
 from quotaapi.meter.installation.endpoints import ServingCertificate
 from quotaapi.meter.installation.repairs import FIELD_MANAGER, OPT_OUTS, Repairs

@@ -13,12 +13,7 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, NotFound
 from quotaapi.kube.events import ClusterEvent
-from quotaapi.kube.kueue import (
-    DEACTIVATED_LABEL,
-    EVICTED_FOR_ANNOTATION,
-    MESSAGE_ANNOTATION,
-    workloads_path,
-)
+from quotaapi.kube.kueue import DEACTIVATED_LABEL, EVICTED_FOR_ANNOTATION, MESSAGE_ANNOTATION, workloads_path
 from quotaapi.meter.kueue.workloads import Workload
 
 WAITING: Final = "WaitingForBudget"
@@ -70,10 +65,7 @@ def _marks(label: str = "", message: str = "", evicted_for: str = "") -> Object:
 
 async def _patch(cluster: KubeClient, workload: Workload, metadata: Object, *, is_active: bool) -> bool:
     path = f"{workloads_path(workload.key.namespace)}/{workload.key.name}"
-    patch = {
-        "metadata": {**metadata, "resourceVersion": workload.version},
-        "spec": {"active": is_active},
-    }
+    patch = {"metadata": {**metadata, "resourceVersion": workload.version}, "spec": {"active": is_active}}
     query = {"fieldManager": "quotaapi-meter"}
     try:
         await cluster.request("PATCH", path, patch, query=query, content_type=MERGE_PATCH)

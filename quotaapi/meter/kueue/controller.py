@@ -67,19 +67,10 @@ class WorkloadController:
         self._monotonic = monotonic
         self._namespaces: dict[str, _Namespace] = {}
         self._loop: ControllerLoop[str] = ControllerLoop(
-            "meter-kueue",
-            self.reconcile,
-            expected=(KubeError,),
-            workers=_WORKERS,
-            longest_retry_seconds=POLL_SECONDS,
+            "meter-kueue", self.reconcile, expected=(KubeError,), workers=_WORKERS, longest_retry_seconds=POLL_SECONDS
         )
         self.informer = Informer(
-            self._cluster,
-            workloads_path(),
-            parse_workload,
-            self._changed,
-            optional=True,
-            expected=(NotFound,),
+            self._cluster, workloads_path(), parse_workload, self._changed, optional=True, expected=(NotFound,)
         )
 
     async def run(self) -> None:
@@ -146,10 +137,7 @@ class WorkloadController:
             await activation.deactivate(self._cluster, workload, why)
 
     async def _release_idle(
-        self,
-        namespace: _Namespace,
-        admitted: Sequence[tuple[Workload, str]],
-        refusals: list[Refused],
+        self, namespace: _Namespace, admitted: Sequence[tuple[Workload, str]], refusals: list[Refused]
     ) -> None:
         """Deactivates the admitted Workloads that have no pods. Each comes with the reason why it can't get any."""
         if (pods := self._service.inventories.get(PODS)) is None:

@@ -42,10 +42,7 @@ class WorkloadWebhook:
         self._certificate = certificate
         self._host = f"{WEBHOOK_NAME}.{installation.namespace}.svc"
         self._tokens = Informer(
-            service.context.cluster,
-            installation.secrets,
-            self._load,
-            selector=f"metadata.name={WEBHOOK_NAME}",
+            service.context.cluster, installation.secrets, self._load, selector=f"metadata.name={WEBHOOK_NAME}"
         )
 
     async def run(self) -> None:
@@ -77,11 +74,7 @@ class WorkloadWebhook:
             response |= {"patchType": "JSONPatch", "patch": b64encode(patch).decode()}
             if not request.get("dryRun"):
                 DEACTIVATIONS.labels("new").inc()
-        return {
-            "apiVersion": "admission.k8s.io/v1",
-            "kind": "AdmissionReview",
-            "response": response,
-        }
+        return {"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}
 
     async def _obstacle(self, obj: Object) -> str:
         workload = parse_workload(obj)

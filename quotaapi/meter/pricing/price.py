@@ -9,9 +9,7 @@ from admission.meter_pricing.keys import ObjectKey
 from admission.meter_pricing.pod_resources import LARGEST
 from admission.meter_pricing.price_list import CostPart, MeterPrices, Rates
 from admission.quota.model.usage import Usage, difference
-from apis.garden.v1beta1.common.metric_names import (
-    COST,
-)
+from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.meter.pricing.built_in import NOTHING_UNPAID, Unpaid

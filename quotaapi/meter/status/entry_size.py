@@ -3,9 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
-from apis.garden.v1beta1.metering.meter_status import (
-    MAX_UNCOUNTED_LABELS,
-)
+from apis.garden.v1beta1.metering.meter_status import MAX_UNCOUNTED_LABELS
 from apis.garden.v1beta1.wire.meter import RawUncountedNamespace
 from apis.meta.encoding import codec
 

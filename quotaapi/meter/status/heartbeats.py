@@ -37,10 +37,7 @@ class Heartbeats:
 
     async def run(self) -> NoReturn:
         loop: ControllerLoop[str] = ControllerLoop(
-            "heartbeat",
-            self._send,
-            expected=(KubeError,),
-            longest_retry_seconds=_LONGEST_RETRY_SECONDS,
+            "heartbeat", self._send, expected=(KubeError,), longest_retry_seconds=_LONGEST_RETRY_SECONDS
         )
         loop.add(self._context.settings.cluster)
         await loop.run()

@@ -35,11 +35,7 @@ from apis.garden.v1beta1.metering.meter_status import (
     ready_condition,
 )
 from apis.garden.v1beta1.wire.common import RawCondition
-from apis.garden.v1beta1.wire.meter import (
-    RawMeterEntry,
-    RawUncountedNamespace,
-    RawUnpricedObject,
-)
+from apis.garden.v1beta1.wire.meter import RawMeterEntry, RawUncountedNamespace, RawUnpricedObject
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
 from quotaapi.kube.keys import Key
@@ -68,9 +64,7 @@ It must be shorter than the server's `UNREADY_GRACE_PERIOD`, after which no quot
 """
 
 _READY: Final = metrics.gauge(
-    "quotaapi_meter_ready",
-    "1 if this replica considers the Meter ready in its cluster.",
-    ("meter",),
+    "quotaapi_meter_ready", "1 if this replica considers the Meter ready in its cluster.", ("meter",)
 )
 _OBJECTS: Final = metrics.gauge(
     "quotaapi_meter_objects",
@@ -107,11 +101,7 @@ class Reporter:
     """
 
     def __init__(
-        self,
-        inventory: Inventory,
-        refused: Mapping[Key, str],
-        status: ClusterStatus,
-        heard: Container[str],
+        self, inventory: Inventory, refused: Mapping[Key, str], status: ClusterStatus, heard: Container[str]
     ) -> None:
         self._inventory = inventory
         self._refused = refused

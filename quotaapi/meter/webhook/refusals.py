@@ -47,12 +47,7 @@ def forbidden(inventory: Inventory, key: Key, why: str, causes: Sequence[Object]
     causes = causes or [{"reason": OBJECTION, "message": why}]
     details = {"name": key.name, "group": resource.group, "kind": resource.plural, "causes": causes}
     message = f"{inventory.name} {go_quote(key.name)} is forbidden: {why}"
-    return StatusError(
-        403,
-        "Forbidden",
-        message,
-        details={field: value for field, value in details.items() if value},
-    )
+    return StatusError(403, "Forbidden", message, details={field: value for field, value in details.items() if value})
 
 
 def unavailable(why: object) -> StatusError:

@@ -26,12 +26,7 @@ from admission.quota.applied_quotas import AppliedQuotas
 from admission.quota.dependencies import Dependencies
 from admission.quota.model.selection import Selection
 from admission.quota.model.view_cache import ViewCache
-from apis.garden.storage_keys import (
-    idle_spending_prefix,
-    namespace_ledgers_prefix,
-    object_key,
-    resource_prefix,
-)
+from apis.garden.storage_keys import idle_spending_prefix, namespace_ledgers_prefix, object_key, resource_prefix
 from apis.garden.v1beta1.common.fields import ENFORCED
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.quotas.appliedquota import with_currency
@@ -76,11 +71,7 @@ class _State:
 
 class AppliedQuotaRest(ComputedRest):
     def __init__(
-        self,
-        reader: Reader,
-        dependencies: Dependencies,
-        resolver: SelectionResolver,
-        metered: MeteredClusterReader,
+        self, reader: Reader, dependencies: Dependencies, resolver: SelectionResolver, metered: MeteredClusterReader
     ) -> None:
         super().__init__(APPLIED_QUOTA)
         self._reader = reader
@@ -139,11 +130,7 @@ class AppliedQuotaRest(ComputedRest):
         pages = {}
         plurals = (*BINDING_PLURALS.values(), QUOTA_USAGE.plural)
         prefixes = [resource_prefix(plural, namespace) for plural in plurals]
-        for prefix in (
-            *prefixes,
-            namespace_ledgers_prefix(namespace),
-            idle_spending_prefix(namespace),
-        ):
+        for prefix in (*prefixes, namespace_ledgers_prefix(namespace), idle_spending_prefix(namespace)):
             page = await self._reader.list(prefix, options)
             options = ListOptions(page.resource_version, _EXACT)
             pages[prefix] = page.records

@@ -11,12 +11,7 @@ from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.registry import selection
-from quotaapi.apiserver.registry.request_options import (
-    DeleteOptions,
-    Transform,
-    WriteOptions,
-    Written,
-)
+from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
 from quotaapi.apiserver.registry.rest import DeletedPage, ListQuery
 from storage.interface import Page, Predicate, Subscription
 
@@ -31,14 +26,7 @@ class ComputedRest:
         raise self._refusal("create")
 
     async def update(
-        self,
-        user: UserInfo,
-        namespace: str,
-        name: str,
-        body: Decoded,
-        options: WriteOptions,
-        *,
-        subresource: str = "",
+        self, user: UserInfo, namespace: str, name: str, body: Decoded, options: WriteOptions, *, subresource: str = ""
     ) -> Written:
         raise self._refusal("update")
 

@@ -214,10 +214,7 @@ def review_status(refusal: StatusError | None, revision: int) -> Object:
     return status
 
 
-async def _largest_groups(
-    reviewed: ReviewedShoot,
-    allows: Callable[[Object], Awaitable[bool]] | None,
-) -> list[Object]:
+async def _largest_groups(reviewed: ReviewedShoot, allows: Callable[[Object], Awaitable[bool]] | None) -> list[Object]:
     """Returns the maximum size that each of a Shoot's worker groups could have.
 
     If the Shoot has hundreds of groups, the last ones are left out to limit the work.

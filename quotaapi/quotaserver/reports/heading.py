@@ -19,11 +19,7 @@ from quotaapi.quotaserver.reports.sources import ReportSources
 
 
 def heading(
-    sources: ReportSources,
-    request: ReportRequest,
-    name: str,
-    metrics: Iterable[str],
-    quotas: Iterable[QuotaView],
+    sources: ReportSources, request: ReportRequest, name: str, metrics: Iterable[str], quotas: Iterable[QuotaView]
 ) -> Object:
     """Returns a report's metadata, and the fields that explain its amounts.
 

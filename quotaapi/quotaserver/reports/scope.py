@@ -21,12 +21,7 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request.query import Query
 from quotaapi.quotaserver.ledger_indexes import LEDGERS_BY_QUOTA
-from quotaapi.quotaserver.reports.parameters import (
-    invalid,
-    label_parameter,
-    namespace_parameter,
-    quota_parameter,
-)
+from quotaapi.quotaserver.reports.parameters import invalid, label_parameter, namespace_parameter, quota_parameter
 from quotaapi.quotaserver.reports.queueing import MAX_SMALL_NAMESPACES
 from quotaapi.quotaserver.reports.sources import ReportSources
 
@@ -64,11 +59,7 @@ class ReportScope:
 
 def cluster_scope(given: Query) -> ReportScope:
     """Returns the scope of a request for the whole cluster. Raises a 400 error for invalid parameters."""
-    return ReportScope(
-        namespace=namespace_parameter(given),
-        quota=quota_parameter(given),
-        label=label_parameter(given),
-    )
+    return ReportScope(namespace=namespace_parameter(given), quota=quota_parameter(given), label=label_parameter(given))
 
 
 async def namespace_scope(sources: ReportSources, name: str, given: Query) -> ReportScope:

@@ -29,13 +29,7 @@ from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
 from quotaapi.quotaserver.reports.parameters import refuse_unknown
-from quotaapi.quotaserver.reports.scope import (
-    ReportScope,
-    cluster_scope,
-    is_large,
-    namespace_scope,
-    quota_scope,
-)
+from quotaapi.quotaserver.reports.scope import ReportScope, cluster_scope, is_large, namespace_scope, quota_scope
 from quotaapi.quotaserver.reports.sources import ReportSources
 from storage.interface import Page
 from storage.versioner import position_of, revision_of

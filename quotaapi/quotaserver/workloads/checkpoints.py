@@ -7,18 +7,9 @@ from typing import Final
 
 from admission.quota.model.selection import Selection
 from admission.quota.model.spending import DAY, day_of
-from apis.garden.storage_keys import (
-    namespace_of_ledger,
-    split_object_key,
-    workloads_key,
-)
+from apis.garden.storage_keys import namespace_of_ledger, split_object_key, workloads_key
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import (
-    Put,
-    Transaction,
-    TransactionConflict,
-    Unavailable,
-)
+from apis.meta.storage.transaction import Put, Transaction, TransactionConflict, Unavailable
 from apis.meta.storage.transactor import Transactor
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.apiserver.offload import in_parts
@@ -44,10 +35,7 @@ async def store(transactor: Transactor, key: str, counted: DayWorkloads) -> int:
 
 
 async def load(
-    transactor: Transactor,
-    claims: Sequence[Record],
-    ledgers: Sequence[Record],
-    label_keys: Collection[str],
+    transactor: Transactor, claims: Sequence[Record], ledgers: Sequence[Record], label_keys: Collection[str]
 ) -> dict[str, Tally]:
     """Returns the tallies by namespace, given all claims and all namespaces' ledgers at one revision."""
     rates = await _rates_by_namespace(claims, label_keys)

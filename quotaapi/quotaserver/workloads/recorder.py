@@ -34,10 +34,7 @@ from apis.garden.storage_keys import (
 from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import (
-    TransactionError,
-    Unavailable,
-)
+from apis.meta.storage.transaction import TransactionError, Unavailable
 from apis.meta.storage.transactor import Transactor
 from apis.meta.unstructured import list_at
 from quotaapi.kube.controller_loop import Again, ControllerLoop
@@ -67,13 +64,7 @@ _EXPECTED: Final = (StorageError, TransactionError)
 class WorkloadRecorder:
     """Records and reads the workloads' spending. Its methods need `run` to be running, and raise storage errors."""
 
-    def __init__(
-        self,
-        reader: Reader,
-        transactor: Transactor,
-        views: ViewCache,
-        clock: Callable[[], datetime],
-    ) -> None:
+    def __init__(self, reader: Reader, transactor: Transactor, views: ViewCache, clock: Callable[[], datetime]) -> None:
         self._reader = reader
         self._transactor = transactor
         self._views = views
@@ -90,9 +81,12 @@ class WorkloadRecorder:
         """Counts and stores spending until it is cancelled."""
         jobs = {"its watch": self._follow, "its records": self._round}
         loop: ControllerLoop[str] = ControllerLoop(
-            "workload-recorder", lambda job: jobs[job](), expected=_EXPECTED, workers=len(jobs),
+            "workload-recorder",
+            lambda job: jobs[job](),
+            expected=_EXPECTED,
+            workers=len(jobs),
             longest_retry_seconds=2.0,
-        )  # fmt: skip
+        )
         loop.add("its watch")
         loop.add("its records", PAUSE_SECONDS)
         await loop.run()

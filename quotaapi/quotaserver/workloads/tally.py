@@ -12,22 +12,9 @@ from typing import Final, NamedTuple
 
 from admission.quota.model.spending import DAY, day_of
 from apis.garden.v1beta1.reports.bill import WORKLOAD_DAYS
-from apis.meta.types.units import (
-    ZERO,
-    NanoHours,
-    NanoMillis,
-    Nanos,
-    spent_during,
-    to_nano_hours,
-    to_nano_millis,
-)
+from apis.meta.types.units import ZERO, NanoHours, NanoMillis, Nanos, spent_during, to_nano_hours, to_nano_millis
 from quotaapi.quotaserver.workloads.heavy_hitters import HeavyHitters
-from quotaapi.quotaserver.workloads.records import (
-    DayWorkloads,
-    Rates,
-    is_other_namespace,
-    largest_rows,
-)
+from quotaapi.quotaserver.workloads.records import DayWorkloads, Rates, is_other_namespace, largest_rows
 
 STOPPED_NAMES: Final = 200
 """The capacity of the summary of stopped names. No name loses more than 1/200 of the namespace's daily cost."""

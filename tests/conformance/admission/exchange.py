@@ -116,11 +116,7 @@ class AdmissionExchange:
     such objects from other versions of Kubernetes."""
 
     def __init__(
-        self,
-        name: str,
-        write: Write,
-        *parts: ScriptedWebhook | PolicyWithBindings,
-        unchecked: bool = False,
+        self, name: str, write: Write, *parts: ScriptedWebhook | PolicyWithBindings, unchecked: bool = False
     ) -> None:
         self.name = name
         self.write = write

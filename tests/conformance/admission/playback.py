@@ -40,11 +40,7 @@ _SENTINEL: Final = AdmissionExchange(
 """It is configured last. When its three warnings arrive, everything is in force."""
 
 NAMESPACES: Final[list[Object]] = [
-    {
-        "apiVersion": "v1",
-        "kind": "Namespace",
-        "metadata": {"name": name, "labels": {"team": "blue"}},
-    }
+    {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": {"team": "blue"}}}
     for name in ("params", _SENTINEL.name, *(exchange.name for exchange in EXCHANGES))
 ]
 

@@ -75,11 +75,7 @@ _VALIDATIONS: Final = (
     Case("policy-deletecollection", DELETE_ALL, policy("oldObject.metadata.name != 'two'")),
     Case("policy-dry-run", DRY_RUN, policy("!request.dryRun")),
     Case("policy-request", PATCH, _says("request.userInfo.groups.join(request.operation)")),
-    Case(
-        "policy-system-fields",
-        CREATE,
-        policy("has(object.metadata.uid)", "object.metadata.generation == 1"),
-    ),
+    Case("policy-system-fields", CREATE, policy("has(object.metadata.uid)", "object.metadata.generation == 1")),
     Case("policy-namespace", CREATE, _says("namespaceObject.metadata.labels.team")),
     Case("policy-authorizer", CREATE, policy("!authorizer.path('/x').check('get').allowed()")),
     Case(
@@ -89,19 +85,11 @@ _VALIDATIONS: Final = (
     ),
     Case("policy-optional", CREATE, _says("string(object.spec.?purpose.orValue('none'))")),
     Case("message-format", CREATE, _says(f"'%s has %d'.format([{_TIER}, 2])")),
-    Case(
-        "message-error",
-        CREATE,
-        policy(_false(messageExpression="string(object.x)", message="static")),
-    ),
+    Case("message-error", CREATE, policy(_false(messageExpression="string(object.x)", message="static"))),
     Case("message-blank", CREATE, _says("' '")),
     Case("message-lines", CREATE, _says(r"'two\nlines'")),
     Case("message-trimmed", CREATE, _says("' padded '")),
-    Case(
-        "variables",
-        CREATE,
-        _says("variables.b", variables=_variables(a=_TIER, b="variables.a + '!'")),
-    ),
+    Case("variables", CREATE, _says("variables.b", variables=_variables(a=_TIER, b="variables.a + '!'"))),
     Case("variables-lazy", CREATE, policy("true", variables=_variables(a=_ERROR))),
     Case("variables-error", CREATE, policy("variables.a", variables=_variables(a=_ERROR))),
 )
@@ -146,16 +134,10 @@ _MATCHING: Final = (
         create_profile("judged"),
         policy("namespaceObject != null", matchConstraints=_ON_PROFILE),
     ),
-    Case(
-        "policy-condition-false",
-        CREATE,
-        policy("false", matchConditions=conditions(_ERROR, "false")),
-    ),
+    Case("policy-condition-false", CREATE, policy("false", matchConditions=conditions(_ERROR, "false"))),
     Case("policy-condition-error", CREATE, policy("true", matchConditions=conditions(_ERROR))),
     Case(
-        "policy-condition-ignored",
-        CREATE,
-        policy("false", matchConditions=conditions(_ERROR), failurePolicy="Ignore"),
+        "policy-condition-ignored", CREATE, policy("false", matchConditions=conditions(_ERROR), failurePolicy="Ignore")
     ),
     Case("binding-old-object", PATCH, _only(objectSelector=labelled(tier="dev"))),
     Case("binding-other-namespace", CREATE, _only(namespaceSelector=labelled(team="red"))),

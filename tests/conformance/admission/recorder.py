@@ -19,12 +19,7 @@ from apis.meta.resource import Resource
 from apis.meta.values import Object
 from tests.conformance.admission.exchange import Write
 from tests.conformance.admission.outcomes import comparable, write_recording
-from tests.conformance.admission.playback import (
-    NAMESPACES,
-    Playback,
-    server_arguments,
-    with_audit_annotations,
-)
+from tests.conformance.admission.playback import NAMESPACES, Playback, server_arguments, with_audit_annotations
 from tests.conformance.admission.policy_exchanges import PARAMS
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.fakes.webhooks import WAIT_SECONDS, WebhookServer

@@ -93,18 +93,10 @@ _PATCHES: Final = (
     Case("mutate-spec-on-status", STATUS, sets("/spec/purpose", "demo", rules=_ON_STATUS)),
     Case("mutate-delete", DELETE, mutating(mutate(_PURPOSE), **_IGNORE)),
     Case("mutate-required", create_profile("a"), _removes("/spec", **_on_profile("a"))),
-    Case(
-        "mutate-wrong-type",
-        create_profile("b"),
-        sets("/spec/aws/constraints", 1, **_on_profile("b")),
-    ),
+    Case("mutate-wrong-type", create_profile("b"), sets("/spec/aws/constraints", 1, **_on_profile("b"))),
     Case("mutate-immutable", PATCH, sets("/spec/cloud/region", "us-east-1"), _WITNESS),
     Case("mutate-name-on-create", CREATE, sets("/metadata/name", "other"), _WITNESS),
-    Case(
-        "mutate-name-to-existing",
-        replace(CREATE, existing=(shoot("two"),)),
-        sets("/metadata/name", "two"),
-    ),
+    Case("mutate-name-to-existing", replace(CREATE, existing=(shoot("two"),)), sets("/metadata/name", "two")),
     Case("mutate-name-away", create_profile("c"), _removes("/metadata/name", **_on_profile("c"))),
     Case(
         "mutate-generate-name",
@@ -129,23 +121,13 @@ _PATCHES: Final = (
 )
 
 _NOTES: Final = (
-    Case(
-        "warnings",
-        CREATE,
-        mutating(allow(warnings=["b", "a"])),
-        validating(allow(warnings=["a", "c"])),
-    ),
+    Case("warnings", CREATE, mutating(allow(warnings=["b", "a"])), validating(allow(warnings=["a", "c"]))),
     Case("warnings-denied", CREATE, validating(allow(allowed=False, warnings=["a"]))),
     Case("warnings-delete", DELETE, validating(allow(warnings=["a"]))),
     Case("warnings-escaped", CREATE, validating(allow(warnings=['"a" \\ ü', "", "two\nlines"]))),
     Case("warnings-long", CREATE, validating(allow(warnings=["a" * 300]))),
     Case("warnings-too-long", CREATE, validating(allow(warnings=["a" * 300, "b" * 4000]))),
-    Case(
-        "audit",
-        CREATE,
-        mutating(allow(auditAnnotations={"a": "1"})),
-        validating(allow(auditAnnotations={"a": "2"})),
-    ),
+    Case("audit", CREATE, mutating(allow(auditAnnotations={"a": "1"})), validating(allow(auditAnnotations={"a": "2"}))),
     Case("audit-denied", CREATE, validating(allow(allowed=False, auditAnnotations={"a": "1"}))),
     Case("audit-bad-key", CREATE, validating(allow(auditAnnotations={"a/b": "1", "c": "2"}))),
 )

@@ -55,11 +55,7 @@ def admit(request: Object) -> Object:
 
 
 def registration(webhooks: WebhookServer) -> Iterator[Object]:
-    own = {
-        "key": "kubernetes.io/metadata.name",
-        "operator": "NotIn",
-        "values": ["gatekeeper-system"],
-    }
+    own = {"key": "kubernetes.io/metadata.name", "operator": "NotIn", "values": ["gatekeeper-system"]}
     ignored = {"key": IGNORE_LABEL, "operator": "DoesNotExist"}
 
     def webhook(name: str, path: str, script: Script, group: str, *resources: str) -> Object:
@@ -77,9 +73,7 @@ def registration(webhooks: WebhookServer) -> Iterator[Object]:
 
     unchanged = allow(status={"metadata": {}, "code": 200, "message": "Resource was not mutated"})
     yield configuration(
-        "Mutating",
-        "gatekeeper-mutating-webhook-configuration",
-        webhook("mutation", "/v1/mutate", unchanged, "*", "*"),
+        "Mutating", "gatekeeper-mutating-webhook-configuration", webhook("mutation", "/v1/mutate", unchanged, "*", "*")
     )
     yield configuration(
         "Validating",

@@ -71,10 +71,7 @@ _BOTH: Final = _both(rules=[rule("shoots", "shoots/status")])
 _NO: Final = deny("no")
 _HELD: Final = (shoot(finalizers=["example.com/hold"]),)
 _JSON_PATCH: Final = Write(
-    "PATCH",
-    "shoots/one",
-    [{"op": "add", "path": "/spec/purpose", "value": "demo"}],
-    "application/json-patch+json",
+    "PATCH", "shoots/one", [{"op": "add", "path": "/spec/purpose", "value": "demo"}], "application/json-patch+json"
 )
 
 _REVIEWS: Final = (
@@ -121,12 +118,7 @@ _DRY_RUNS: Final = (
     Case("dry-run-delete", DELETE.query("dryRun=All"), *_BOTH),
     Case("side-effects-none-on-dry-run", DRY_RUN, *_both(sideEffects="NoneOnDryRun")),
     Case("side-effects-some", DRY_RUN, mutating(sideEffects="Some"), unchecked=True),
-    Case(
-        "side-effects-unknown",
-        DRY_RUN,
-        validating(sideEffects="Unknown", failurePolicy="Ignore"),
-        unchecked=True,
-    ),
+    Case("side-effects-unknown", DRY_RUN, validating(sideEffects="Unknown", failurePolicy="Ignore"), unchecked=True),
     Case("side-effects-real-run", CREATE, *_both(sideEffects="Some"), unchecked=True),
 )
 
@@ -135,13 +127,7 @@ _ORDER: Final = (
     Case("order-of-configurations", CREATE, replace(_PROMOTE, group="b"), sets(_TIER, "first")),
     Case("order-mutating-denial", CREATE, mutating(_NO), *_BOTH),
     Case("order-validating-denial", CREATE, validating(_NO), validating()),
-    Case(
-        "order-policy",
-        CREATE,
-        validating(),
-        policy("object.metadata.labels.tier == 'dev'"),
-        _PROMOTE,
-    ),
+    Case("order-policy", CREATE, validating(), policy("object.metadata.labels.tier == 'dev'"), _PROMOTE),
     Case("order-denial-of-existing", replace(CREATE, existing=(shoot(),)), validating(_NO)),
     Case("reinvoke", CREATE, _AGAIN, _PROMOTE, validating()),
     Case("reinvoke-update", PATCH, _AGAIN, sets(_TIER, "test")),
@@ -184,11 +170,7 @@ _MATCHING: Final = (
     Case("rules-scope", create_profile("hooked"), *_SCOPES),
     Case("rules-none", CREATE, validating(_NO, rules=[])),
     Case("match-exact", CREATE, *(validating(rules=r, matchPolicy="Exact") for r in _VERSIONS)),
-    Case(
-        "match-equivalent",
-        CREATE,
-        *(validating(rules=r, matchPolicy="Equivalent") for r in _VERSIONS),
-    ),
+    Case("match-equivalent", CREATE, *(validating(rules=r, matchPolicy="Equivalent") for r in _VERSIONS)),
     Case("namespace-selector", CREATE, *_per_selector("namespaceSelector", "team", "blue")),
     Case("namespace-selector-no-label", CREATE, *_per_selector("namespaceSelector", "a", "b")),
     Case("object-selector-create", CREATE, *_TIERS),

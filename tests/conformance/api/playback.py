@@ -8,15 +8,7 @@ import aiohttp
 
 from apis.meta.encoding.codec import DecodeError, decode_json, encode
 from apis.meta.values import Object
-from tests.conformance.api.steps import (
-    QUOTAS,
-    CollectEvents,
-    Request,
-    Step,
-    WaitUntilGone,
-    Watch,
-    get,
-)
+from tests.conformance.api.steps import QUOTAS, CollectEvents, Request, Step, WaitUntilGone, Watch, get
 from tests.conformance.api.transcript import normalized
 from tests.helpers.waiting import until
 

@@ -56,12 +56,7 @@ class RecordedObjects:
         ownership = ManagedFieldsUpdater(resource)
         old = self.objects.get(name)
         if step.content == APPLY:
-            how = Apply(
-                manager=manager,
-                timestamp=NOW,
-                force=query.get("force") == "true",
-                subresource=subresource,
-            )
+            how = Apply(manager=manager, timestamp=NOW, force=query.get("force") == "true", subresource=subresource)
             config = decoded(step.body)
             applied = Applier(resource, ownership).apply(codec.deep_copy(old), config, how)
             new = settled(resource, codec.deep_copy(applied.obj), old, subresource)
@@ -106,13 +101,7 @@ def wanted_object(step: Request, old: Object | None) -> Object:
 
 def settled(resource: Resource, obj: Object, old: Object | None, subresource: str) -> Object:
     """What the registry makes of a wanted object, as far as ownership can see it."""
-    decoding.shape(
-        resource,
-        obj,
-        duplicates=(),
-        field_validation="Ignore",
-        refusal=decoding.body_refusal(resource),
-    )
+    decoding.shape(resource, obj, duplicates=(), field_validation="Ignore", refusal=decoding.body_refusal(resource))
     if subresource:
         assert old is not None
         obj = {**codec.deep_copy(old), "status": obj.get("status")}
@@ -150,12 +139,7 @@ def test_entries_after_every_recorded_request_are_those_recorded(name: str) -> N
         replay(recorded, (name, index), step, answer)
 
 
-def replay(
-    recorded: RecordedObjects,
-    place: tuple[str, int],
-    step: Request,
-    answer: Mapping[str, Any],
-) -> None:
+def replay(recorded: RecordedObjects, place: tuple[str, int], step: Request, answer: Mapping[str, Any]) -> None:
     applies = step.content == APPLY and "fieldManager" in step.query
     succeeds = answer["status"] < 300
     before = dict(recorded.objects)

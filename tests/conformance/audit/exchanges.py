@@ -72,24 +72,17 @@ IN_EACH_NAMESPACE: Final = (
     Exchange("update-outdated", "PUT", _ONE, _quota("one", cpu="11", resourceVersion="1")),
     Exchange("merge-patch", "PATCH", _ONE, {"spec": {"metrics": {"cpu": "12"}}}, _MERGE),
     Exchange(
-        "json-patch",
-        "PATCH",
-        _ONE,
-        '[{"op": "replace", "path": "/spec/metrics/cpu", "value": "13"}]',
-        _JSON_PATCH,
+        "json-patch", "PATCH", _ONE, '[{"op": "replace", "path": "/spec/metrics/cpu", "value": "13"}]', _JSON_PATCH
     ),
-    Exchange(
-        "apply", "PATCH", f"{_COLLECTION}/applied?fieldManager=audit", _quota("applied"), _APPLY
-    ),
+    Exchange("apply", "PATCH", f"{_COLLECTION}/applied?fieldManager=audit", _quota("applied"), _APPLY),
     Exchange("patch-status", "PATCH", f"{_ONE}/status", {"status": {"conditions": []}}, _MERGE),
     Exchange("dry-run", "POST", f"{_COLLECTION}?dryRun=All", _quota("dry")),
     Exchange(
-        "delete", "DELETE", _ONE,
-        {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"},
+        "delete", "DELETE", _ONE, {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
     ),
     Exchange("delete-missing", "DELETE", _ONE),
     Exchange("delete-collection", "DELETE", _COLLECTION),
-)  # fmt: skip
+)
 
 OUTSIDE_NAMESPACES: Final = (
     Exchange("version", "GET", "/version"),

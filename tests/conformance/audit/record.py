@@ -12,13 +12,7 @@ from typing import Any
 
 from apis.group import GROUP, VERSION
 from apis.meta.encoding.codec import decode_json, encode, encode_yaml
-from tests.conformance.audit.exchanges import (
-    POLICY,
-    TOKENS,
-    USER_AGENT,
-    namespaces,
-    send_all,
-)
+from tests.conformance.audit.exchanges import POLICY, TOKENS, USER_AGENT, namespaces, send_all
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
 
@@ -33,24 +27,14 @@ DEFINITION = {
     "spec": {
         "group": GROUP,
         "scope": "Namespaced",
-        "names": {
-            "kind": "Quota",
-            "plural": "quotas",
-            "singular": "quota",
-            "listKind": "QuotaList",
-        },
+        "names": {"kind": "Quota", "plural": "quotas", "singular": "quota", "listKind": "QuotaList"},
         "versions": [
             {
                 "name": VERSION,
                 "served": True,
                 "storage": True,
                 "subresources": {"status": {}},
-                "schema": {
-                    "openAPIV3Schema": {
-                        "type": "object",
-                        "properties": {"spec": _OPEN, "status": _OPEN},
-                    }
-                },
+                "schema": {"openAPIV3Schema": {"type": "object", "properties": {"spec": _OPEN, "status": _OPEN}}},
             }
         ],
     },

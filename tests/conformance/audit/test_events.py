@@ -15,13 +15,7 @@ Object = dict[str, Any]
 RECORDED: Final = Path(__file__).with_name("kube-apiserver.jsonl")
 
 TIMES_AND_IDS: Final = frozenset(
-    {
-        "requestReceivedTimestamp",
-        "stageTimestamp",
-        "creationTimestamp",
-        "resourceVersion",
-        "uid",
-    }
+    {"requestReceivedTimestamp", "stageTimestamp", "creationTimestamp", "resourceVersion", "uid"}
 )
 
 

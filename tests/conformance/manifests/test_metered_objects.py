@@ -73,8 +73,7 @@ def test_gardeners_reference_shoot_needs_a_volume_type_that_its_profile_lists() 
 
 
 @pytest.mark.parametrize(
-    ("name", "amounts"),
-    [("local-shoot", {"cpu": 2, "memory": "16Gi", "machines": 2}), ("local-shoot-workerless", {})],
+    ("name", "amounts"), [("local-shoot", {"cpu": 2, "memory": "16Gi", "machines": 2}), ("local-shoot-workerless", {})]
 )
 def test_gardeners_local_shoots(name, amounts) -> None:
     objects = *load(f"gardener-shoots/{name}"), *load("gardener-profiles/local-cloudprofile")
@@ -142,10 +141,7 @@ def test_each_machine_of_a_pool() -> None:
     [
         ("olm-cluster", {"instances": 3, "storage": "6Gi"}),
         ("cluster-with-tablespaces", {"instances": 2, "storage": "10Gi"}),
-        (
-            "multi-instance-cluster",
-            {"instances": 3, "storage": "3Gi", "cpu": 1.5, "memory": "1536Mi"},
-        ),
+        ("multi-instance-cluster", {"instances": 3, "storage": "3Gi", "cpu": 1.5, "memory": "1536Mi"}),
     ],
 )
 def test_the_clusters_of_cloudnative_pg(name, amounts) -> None:

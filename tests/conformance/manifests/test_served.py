@@ -77,9 +77,7 @@ def filled(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ServerPro
         yield server, etcd.endpoint
 
 
-def test_every_shoot_is_charged_what_was_computed_by_hand(
-    filled: tuple[ServerProcess, str],
-) -> None:
+def test_every_shoot_is_charged_what_was_computed_by_hand(filled: tuple[ServerProcess, str]) -> None:
     expected = {name: {**charge, **EVERY_SHOOT} for name, charge in EXPECTED.items()}
 
     assert charges(filled[1]) == expected

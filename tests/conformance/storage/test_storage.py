@@ -8,14 +8,7 @@ import pytest
 
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Header, Record
-from apis.meta.storage.transaction import (
-    Committed,
-    Delete,
-    Put,
-    Transaction,
-    TransactionConflict,
-    Write,
-)
+from apis.meta.storage.transaction import Committed, Delete, Put, Transaction, TransactionConflict, Write
 from storage.interface import Expired, HistoryEvent, RawEvent, TooLargeResourceVersion
 from storage.versioner import version
 from tests.helpers.etcd.stacks import Stack
@@ -187,8 +180,7 @@ async def test_a_range_continues_after_a_key(stack: Stack) -> None:
 
 
 @pytest.mark.parametrize(
-    ("end", "expected"),
-    [("p/c", ["p/a", "p/b"]), ("z", ["p/a", "p/b", "p/c"]), ("p/a", []), ("a", [])],
+    ("end", "expected"), [("p/c", ["p/a", "p/b"]), ("z", ["p/a", "p/b", "p/c"]), ("p/a", []), ("a", [])]
 )
 async def test_a_range_ends_before_a_key(stack: Stack, end: str, expected: list[str]) -> None:
     for key in ("p/a", "p/b", "p/c", "q/a"):
@@ -281,9 +273,7 @@ async def test_a_watch_of_a_compacted_revision_is_expired(stack: Stack) -> None:
         await events_until(stack, revisions[0], revisions[3])
 
 
-async def test_a_watch_that_would_miss_the_deletes_of_the_compacted_revision_is_expired(
-    stack: Stack,
-) -> None:
+async def test_a_watch_that_would_miss_the_deletes_of_the_compacted_revision_is_expired(stack: Stack) -> None:
     first = await put(stack, "a")
     second = await write(stack, {"a": first.revision, "b": 0}, Delete("a"), Put("b", body("b")))
     third = await put(stack, "c")
@@ -300,17 +290,8 @@ async def test_history_has_the_value_before_each_change(stack: Stack) -> None:
     third = await write(stack, {"b": 0}, Put("b", body("again")))
     for until in (second.revision, third.revision):
         expected = [
-            (
-                first.revision,
-                [("a", 0, first.records["a"], None), ("b", 1, first.records["b"], None)],
-            ),
-            (
-                second.revision,
-                [
-                    ("b", 0, None, first.records["b"]),
-                    ("a", 1, second.records["a"], first.records["a"]),
-                ],
-            ),
+            (first.revision, [("a", 0, first.records["a"], None), ("b", 1, first.records["b"], None)]),
+            (second.revision, [("b", 0, None, first.records["b"]), ("a", 1, second.records["a"], first.records["a"])]),
             (third.revision, [("b", 0, third.records["b"], None)]),
         ]
         assert [
@@ -332,11 +313,7 @@ async def test_a_history_whose_last_change_is_a_delete_ends(stack: Stack) -> Non
     first = await put(stack, "a")
     second = await write(stack, {"a": first.revision}, Delete("a"))
     [(revision, [removal])] = await history(stack, first.revision, second.revision)
-    assert (revision, removal.event.record, removal.before) == (
-        second.revision,
-        None,
-        first.records["a"],
-    )
+    assert (revision, removal.event.record, removal.before) == (second.revision, None, first.records["a"])
 
 
 async def test_the_current_revision_is_never_older_than_a_commit_before_it(stack: Stack) -> None:

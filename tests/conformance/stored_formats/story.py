@@ -142,13 +142,7 @@ async def _have_metered_claims(api: Api) -> None:
         "observed": amounts,
         "running": amounts | {"cost": "30m"},
         "lineItems": [
-            {
-                "metric": "requests.cpu",
-                "quantity": "500m",
-                "perHour": "4m",
-                "per": "100m",
-                "nodeLabels": {"spot": "no"},
-            }
+            {"metric": "requests.cpu", "quantity": "500m", "perHour": "4m", "per": "100m", "nodeLabels": {"spot": "no"}}
         ],
         "node": {"podUID": "running", "labels": [{"key": "spot", "value": "no"}, {"key": "gpu"}]},
         "eviction": {

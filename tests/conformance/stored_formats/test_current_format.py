@@ -70,8 +70,7 @@ def test_the_sample_has_every_kind_of_record() -> None:
 
 
 @pytest.mark.parametrize(
-    "text",
-    ['"before":', '"corrected":', '"ended":', '"owners":', '"budget":', '"+cost"', '"-cost"', '"shares":'],
+    "text", ['"before":', '"corrected":', '"ended":', '"owners":', '"budget":', '"+cost"', '"-cost"', '"shares":']
 )
 def test_the_sample_has_the_optional_parts_of_headers(text: str) -> None:
     assert any(text.encode() in records.rest(record.header, b"") for record in RECORDS.values())

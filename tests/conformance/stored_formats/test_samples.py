@@ -12,13 +12,7 @@ from quotaapi.__main__ import main
 from tests.conformance.stored_formats.story import GPU, NAMESPACES
 from tests.helpers.clients.api import Object
 from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
-from tests.helpers.etcd.samples import (
-    BEFORE_METERED_CLUSTERS,
-    NOW,
-    fill_store,
-    read_answers,
-    sample_folders,
-)
+from tests.helpers.etcd.samples import BEFORE_METERED_CLUSTERS, NOW, fill_store, read_answers, sample_folders
 from tests.helpers.objects.builders import a_claim, an_object
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.server.timed_installation import timed_installation

@@ -56,11 +56,7 @@ def test_webhooks_follow_the_labels_of_the_namespace(cluster, namespace, tmp_pat
     with WebhookServer(tmp_path) as hooks:
         labels = hooks.webhook("label.example.com", label, **only(namespace))
         denies = hooks.webhook("deny.example.com", deny("frozen"), **only(namespace, "frozen"))
-        with applied(
-            cluster,
-            configuration("Mutating", "a", labels),
-            configuration("Validating", "b", denies),
-        ):
+        with applied(cluster, configuration("Mutating", "a", labels), configuration("Validating", "b", denies)):
             wait_for_answer(cluster, namespace, "seen: by-webhook")
             cluster.kubectl("label", "namespace", namespace, f"frozen={namespace}")
             wait_for_answer(cluster, namespace, '"deny.example.com" denied the request: frozen')
@@ -96,11 +92,7 @@ def test_params_of_another_kind_apply_once_the_server_may_read_them(cluster, nam
         wait_for_answer(cluster, namespace, "needs permission to list and watch limitranges")
         cluster.kubectl("create", "clusterrole", "params", "--verb=list,watch", "--resource=limitranges")
         cluster.kubectl(
-            "create",
-            "clusterrolebinding",
-            "params",
-            "--clusterrole=params",
-            "--serviceaccount=quotaapi:quotaapi",
+            "create", "clusterrolebinding", "params", "--clusterrole=params", "--serviceaccount=quotaapi:quotaapi"
         )
         wait_for_answer(cluster, namespace, "denied request: range")
     cluster.kubectl("delete", "clusterrole,clusterrolebinding", "params")

@@ -61,9 +61,8 @@ def test_server_side_apply_owns_its_fields(cluster, namespace) -> None:
     cluster.kubectl(*arguments, stdin=encode_yaml(quota))
     quota["spec"]["metrics"]["cpu"] = "30"
     other = cluster.kubectl(
-        "apply", "--server-side", "--field-manager=two", "-f", "-",
-        stdin=encode_yaml(quota), check=False,
-    )  # fmt: skip
+        "apply", "--server-side", "--field-manager=two", "-f", "-", stdin=encode_yaml(quota), check=False
+    )
     cluster.kubectl(*arguments, stdin=encode_yaml(quota))
 
     found = cluster.get("quotas.garden.sapcloud.io", "applied", "-n", namespace)
@@ -101,11 +100,7 @@ def test_deleting_a_namespace_deletes_its_objects(cluster, namespace) -> None:
 
     cluster.wait(lambda: cluster.kubectl("get", "ns", namespace, check=False).returncode != 0)
     late = cluster.kubectl(
-        "create",
-        "-f",
-        "-",
-        stdin=encode_yaml(a_quota(name="late", namespace=namespace)),
-        check=False,
+        "create", "-f", "-", stdin=encode_yaml(a_quota(name="late", namespace=namespace)), check=False
     )
     assert f'namespaces "{namespace}" not found' in refusal(late)
 
@@ -153,23 +148,16 @@ def test_an_object_count_quota_of_the_cluster_counts_shoots(cluster, namespace) 
 
 def test_a_service_account_can_use_its_token_directly_at_quotaapi(cluster, server, namespace) -> None:
     cluster.kubectl("create", "serviceaccount", "bot", "-n", namespace)
-    cluster.kubectl("create", "rolebinding", "bot", "-n", namespace, "--clusterrole=view",
-                    f"--serviceaccount={namespace}:bot")  # fmt: skip
+    cluster.kubectl(
+        "create", "rolebinding", "bot", "-n", namespace, "--clusterrole=view", f"--serviceaccount={namespace}:bot"
+    )
     token = cluster.kubectl("create", "token", "bot", "-n", namespace).stdout.decode().strip()
     who = cluster.kubeconfig(f"bot-{namespace}", token=token)
     wait_allowed(cluster, who, "list", "shoots.garden.sapcloud.io", "-n", namespace)
     path = f"/apis/garden.sapcloud.io/v1beta1/namespaces/{namespace}/shoots"
 
     done = subprocess.run(
-        [
-            "curl",
-            "-sk",
-            "--noproxy",
-            "*",
-            "-H",
-            f"Authorization: Bearer {token}",
-            server.url + path,
-        ],
+        ["curl", "-sk", "--noproxy", "*", "-H", f"Authorization: Bearer {token}", server.url + path],
         capture_output=True,
         timeout=30,
         check=True,

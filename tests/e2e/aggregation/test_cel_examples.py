@@ -29,10 +29,7 @@ def outcomes_in(cluster: RealCluster, expressions: Sequence[str]) -> dict[str, s
     probes = [a_config_map(name, "default") for name in named]
     for name, text in named.items():
         rule = a_rule(apiGroups=[""], resources=["configmaps"], resourceNames=[name])
-        policies += [
-            a_policy(name, text, matchConstraints={"resourceRules": [rule]}),
-            a_policy_binding(name),
-        ]
+        policies += [a_policy(name, text, matchConstraints={"resourceRules": [rule]}), a_policy_binding(name)]
     try:
         refused = errors_of(cluster, policies, "create", "--validate=false")
         created = cluster.kubectl("get", "validatingadmissionpolicies", "-o", "name").stdout

@@ -72,8 +72,7 @@ def test_apply_of_an_unchanged_shoot_prints_unchanged_and_keeps_the_fields_of_ot
     [worker] = shoot["spec"]["cloud"]["aws"]["workers"]
     others = {"spec": {"cloud": {"aws": {"workers": [{"name": worker["name"], "maxSurge": 2}]}}}}
     cluster.apply(shoot)
-    cluster.kubectl("patch", "shoot", "shoot", "-n", namespace, "--type=strategic",
-                    "-p", encode(others).decode())  # fmt: skip
+    cluster.kubectl("patch", "shoot", "shoot", "-n", namespace, "--type=strategic", "-p", encode(others).decode())
 
     again = cluster.kubectl("apply", "-f", "-", stdin=encode_yaml(shoot))
 

@@ -96,8 +96,12 @@ def test_the_certificate_is_renewed_with_these_rights_and_no_request_fails(
             command = [sys.executable, "-c", EXPIRES_SOON, "register", "--chart", *location]
             done = subprocess.run(
                 [*command, "--kubeconfig", str(config)],
-                cwd=ROOT, capture_output=True, text=True, timeout=60, check=False,
-            )  # fmt: skip
+                cwd=ROOT,
+                capture_output=True,
+                text=True,
+                timeout=60,
+                check=False,
+            )
             assert done.returncode == 0, done.stderr
             assert "Secret quotaapi/quotaapi-serving configured" in done.stdout
             # Pods get the new certificate later than kube-apiserver gets the CA.

@@ -56,10 +56,7 @@ def a_replica(workload: str, number: int, namespace: str, requests: dict[str, st
     pod["spec"]["containers"][0]["resources"]["limits"] = requests
     # The garbage collector leaves alone what a kind owns that it does not know.
     owner = {"apiVersion": "example.com/v1", "kind": "StatefulSet", "name": workload, "uid": "1"}
-    pod["metadata"] |= {
-        "ownerReferences": [owner | {"controller": True}],
-        "labels": {"app": workload},
-    }
+    pod["metadata"] |= {"ownerReferences": [owner | {"controller": True}], "labels": {"app": workload}}
     return pod
 
 
@@ -193,13 +190,7 @@ def test_one_command_shows_what_a_cluster_requests(
         *rows, whole, pending = table
         assert [line.split()[0] for line in rows[:10]] == ranked[:10]
         # No volume is bound and no device is allocated, so they are pending.
-        amounts = [
-            total["pods"],
-            total["cpus"],
-            total["memory"],
-            total["gpus"] - total["waiting"],
-            0,
-        ]
+        amounts = [total["pods"], total["cpus"], total["memory"], total["gpus"] - total["waiting"], 0]
         assert numbers(whole) == [*amounts, rounded(running(total) * 730)]
         columns = zip(*(numbers(line)[-6:] for line in rows), strict=True)
         assert list(map(sum, columns)) == numbers(whole)

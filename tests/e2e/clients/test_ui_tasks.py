@@ -89,10 +89,7 @@ class Task:
 
 @pytest.fixture(
     scope="module",
-    params=[
-        pytest.param(3, id="90 pods"),
-        pytest.param(50, id="1500 pods", marks=pytest.mark.exhaustive),
-    ],
+    params=[pytest.param(3, id="90 pods"), pytest.param(50, id="1500 pods", marks=pytest.mark.exhaustive)],
 )
 def institute(request, kube_bin, tmp_path_factory) -> Iterator[Institute]:
     with running_institute(kube_bin, tmp_path_factory.mktemp("institute"), request.param) as running:

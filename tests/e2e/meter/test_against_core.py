@@ -133,10 +133,7 @@ class RandomObjects:
 
     async def _volume_claim(self, name: str, turn: int) -> None:
         size = f"{self._random.randint(1, 99_999)}{self._random.choice(['Mi', 'M', 'm'])}"
-        spec: Object = {
-            "accessModes": ["ReadWriteOnce"],
-            "resources": {"requests": {"storage": size}},
-        }
+        spec: Object = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
         claim = a_core("PersistentVolumeClaim", name, self._namespace, spec=spec)
         if turn % 3 == 0:
             spec["storageClassName"] = CLASSES[turn % 2]

@@ -103,10 +103,7 @@ async def test_exactly_five_pods_are_created(metering: Metering, api: Api, round
 
 @pytest.fixture
 def other_cluster(kube_bin: Path, tmp_path: Path) -> Iterator[RealCluster]:
-    with (
-        running_etcd(tmp_path / "etcd") as etcd,
-        RealCluster(kube_bin, tmp_path / "cluster", etcd.endpoint) as cluster,
-    ):
+    with running_etcd(tmp_path / "etcd") as etcd, RealCluster(kube_bin, tmp_path / "cluster", etcd.endpoint) as cluster:
         yield cluster
 
 

@@ -21,10 +21,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 GPU = "requests.nvidia.com/gpu"
 CLASS = "gpu.nvidia.com"
-PRICES = [
-    {"metric": GPU, "perHour": "2", "nodeLabels": {"type": "a100"}},
-    {"metric": GPU, "perHour": "5"},
-]
+PRICES = [{"metric": GPU, "perHour": "2", "nodeLabels": {"type": "a100"}}, {"metric": GPU, "perHour": "5"}]
 
 
 @pytest.fixture
@@ -36,10 +33,7 @@ def team(cluster: RealCluster, metering: Metering) -> Iterator[Team]:
         a_dra("DeviceClass", CLASS, extendedResourceName="nvidia.com/gpu"),
         a_dra("ResourceSlice", "dra", driver=CLASS, nodeName="dra", pool=pool, devices=devices),
     ]
-    for name, capacity in (
-        ("plugin", {"pods": "9", "nvidia.com/gpu": "16"}),
-        ("dra", {"pods": "9"}),
-    ):
+    for name, capacity in (("plugin", {"pods": "9", "nvidia.com/gpu": "16"}), ("dra", {"pods": "9"})):
         objects.append(a_core("Node", name, status={"capacity": capacity, "allocatable": capacity}))
         objects[-1]["metadata"]["labels"] = {"name": name, "type": "a100"}
     cluster.apply(*objects)
@@ -75,10 +69,7 @@ class Tenant:
 
     async def claim(self, name: str, forged_for: Object | None = None) -> Answer:
         """Creates a ResourceClaim for 4 GPUs, which can look as if the scheduler had created it for a pod."""
-        request = {
-            "name": "container-0-request-0",
-            "exactly": {"deviceClassName": CLASS, "count": 4},
-        }
+        request = {"name": "container-0-request-0", "exactly": {"deviceClassName": CLASS, "count": 4}}
         claim = a_dra("ResourceClaim", name, self.namespace, devices={"requests": [request]})
         if forged_for:
             owner = {field: forged_for["metadata"][field] for field in ("name", "uid")}
@@ -103,13 +94,7 @@ class Tenant:
             return "nodeName" in pod["spec"]
 
         await until(is_bound, seconds=60)
-        self.kubectl(
-            "patch",
-            "pod",
-            name,
-            "--subresource=status",
-            '-p={"status":{"startTime":"2030-01-01T00:00:00Z"}}',
-        )
+        self.kubectl("patch", "pod", name, "--subresource=status", '-p={"status":{"startTime":"2030-01-01T00:00:00Z"}}')
         return pod
 
     async def until_spending(self, gpus: int, objects: int) -> None:

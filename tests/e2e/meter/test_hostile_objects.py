@@ -48,10 +48,7 @@ async def test_a_meter_starts_among_hostile_objects_and_releases_quota(cluster, 
     cluster.kubectl("wait", "--for=condition=Established", f"crd/{WIDGETS}.example.com")
 
     async def store(path: str, body: bytes) -> bytes:
-        async with (
-            cluster.session() as session,
-            session.post(path, data=BytesIO(body), headers=JSON) as got,
-        ):
+        async with cluster.session() as session, session.post(path, data=BytesIO(body), headers=JSON) as got:
             stored: bytes = await got.read()
             assert got.status == 201, stored[:500]
             return stored
@@ -76,8 +73,5 @@ async def test_a_meter_starts_among_hostile_objects_and_releases_quota(cluster, 
         assert peak_bytes(meter.pid) < 300_000_000
     finally:
         cluster.kubectl("delete", f"crd/{WIDGETS}.example.com", "--wait=false")
-        async with (
-            cluster.session() as session,
-            session.delete(pods_in(hostile), headers=BRIEF) as got,
-        ):
+        async with cluster.session() as session, session.delete(pods_in(hostile), headers=BRIEF) as got:
             await got.read()

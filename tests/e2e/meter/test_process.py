@@ -111,10 +111,7 @@ def test_without_a_meter_only_requests_that_may_cost_more_are_refused(cluster: R
 
     assert "failed calling webhook" in refusal(try_create(cluster, a_pod("new", here)))
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "old", "uid": "1"}
-    for change in (
-        {"data": {"a": "b"}},
-        {"metadata": {"ownerReferences": [owner]}},
-    ):
+    for change in ({"data": {"a": "b"}}, {"metadata": {"ownerReferences": [owner]}}):
         assert "failed calling webhook" in patch("configmap/old", change)
     assert try_create(cluster, a_core("Secret", "new", here)).returncode == 0
     for own in ("kube-system", "quotaapi"):

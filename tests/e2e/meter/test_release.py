@@ -47,8 +47,7 @@ def veto(cluster: RealCluster, tmp_path: Path) -> Iterator[None]:
 
 @pytest.mark.usefixtures("veto")
 @pytest.mark.parametrize(
-    ("repeats", "default_reservation"),
-    [(40, False), pytest.param(1000, True, marks=pytest.mark.exhaustive)],
+    ("repeats", "default_reservation"), [(40, False), pytest.param(1000, True, marks=pytest.mark.exhaustive)]
 )
 async def test_requests_that_never_succeed_reserve_quota_once_and_release_it(
     metering: Metering, api: Api, repeats: int, default_reservation: bool

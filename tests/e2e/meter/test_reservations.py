@@ -263,13 +263,7 @@ async def test_a_dynamic_name_is_charged_only_while_a_quota_names_it(team, bench
 
     selects = {"team": team.name}
     await bench.apply(
-        a_quota(
-            name="widgets",
-            namespace=namespace,
-            scope="shared",
-            metrics={metric: "1"},
-            selects=selects,
-        )
+        a_quota(name="widgets", namespace=namespace, scope="shared", metrics={metric: "1"}, selects=selects)
     )
     await bench.until_charged(namespace, metric, ["3"])
 

@@ -40,11 +40,7 @@ def a_balancer(name: str, namespace: str = "default") -> Object:
 
 
 def a_volume_claim(name: str, size: str) -> Object:
-    spec = {
-        "storageClassName": "fast",
-        "accessModes": ["ReadWriteOnce"],
-        "resources": {"requests": {"storage": size}},
-    }
+    spec = {"storageClassName": "fast", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": size}}}
     return a_core("PersistentVolumeClaim", name, "default", spec=spec)
 
 

@@ -109,10 +109,7 @@ def herd_meter(team: Team, **spec: object) -> Object:
         "resources": [{"apiVersion": "v1", "resource": "configmaps"}],
         "objectName": "object.spec.breed",
     }
-    charge = {
-        "times": "object.spec.herd.size",
-        "metrics": f'{{"{SEATS}": references.breed.data.seats}}',
-    }
+    charge = {"times": "object.spec.herd.size", "metrics": f'{{"{SEATS}": references.breed.data.seats}}'}
     return team.meter(HERDS, references=[breed], charges=[charge], **spec)
 
 

@@ -90,10 +90,7 @@ async def test_a_member_cannot_lift_a_quota_and_the_project_can_still_be_deleted
 
         shoot = kind.lower()
         await member.have(a_shoot(shoot, namespace=project, binding_kind=kind))
-        for reference in (
-            {"name": "own"},
-            *({"kind": other} for other in {*BINDING_PLURALS} - {kind}),
-        ):
+        for reference in ({"name": "own"}, *({"kind": other} for other in {*BINDING_PLURALS} - {kind})):
             move = {"spec": {"cloud": {"secretBindingRef": reference}}}
             assert (await member.patch("Shoot", project, shoot, move)).status == 422
 

@@ -38,15 +38,7 @@ class Company:
         cluster.apply(a_core("Namespace", self.home), *map(self._namespace, TEAMS))
         for name in ("research", "sales"):
             labels = {"department": self.named(name)}
-            cluster.apply(
-                a_quota(
-                    name=name,
-                    namespace=platform,
-                    scope="shared",
-                    metrics={GPU: "64"},
-                    selects=labels,
-                )
-            )
+            cluster.apply(a_quota(name=name, namespace=platform, scope="shared", metrics={GPU: "64"}, selects=labels))
         self.admin = self._appoint()
 
     def named(self, name: str) -> str:
@@ -156,13 +148,7 @@ def test_a_department_admin_divides_her_quota_and_reaches_nothing_beyond_it(
 def test_a_suggested_quota_is_handed_to_a_department_as_in_the_guide(company: Company) -> None:
     cluster = company.cluster
     home = company.named("students")
-    suggested = a_quota(
-        name="vision",
-        namespace=home,
-        scope="shared",
-        metrics={GPU: "4"},
-        selects={"team": "vision"},
-    )
+    suggested = a_quota(name="vision", namespace=home, scope="shared", metrics={GPU: "4"}, selects={"team": "vision"})
     cluster.apply(suggested)
     command = example("docs/tasks/quotas.md", "move").replace("\\\n", "")
     command = command.replace("-n quotas", f"-n {home}").replace("platform", company.platform)
@@ -170,15 +156,7 @@ def test_a_suggested_quota_is_handed_to_a_department_as_in_the_guide(company: Co
     role = decode_yaml(example("docs/tasks/quotas.md", "moved-role").encode()).value
     role["metadata"]["namespace"] = home
     cluster.apply(role)
-    cluster.kubectl(
-        "create",
-        "rolebinding",
-        "teams",
-        "-n",
-        home,
-        "--role=research-teams",
-        f"--group={company.home}",
-    )
+    cluster.kubectl("create", "rolebinding", "teams", "-n", home, "--role=research-teams", f"--group={company.home}")
     wait_allowed(cluster, company.admin, "approve", f"{QUOTAS}/vision", "-n", home)
     assert "in all namespaces" in refusal(company.tries(*move))
 
@@ -290,10 +268,7 @@ def assert_refusals_tell_nothing_of_others(company: Company) -> None:
     company.asks("shop", company.named("shop"), "shop", 7)
     assert decision_on("request") == decision_on("nothing")
     assert "cannot approve or deny" in decision_on("request")
-    for path in (
-        f"{company.platform}/quotas/sales/usage",
-        f"{company.named('shop')}/quotarequests",
-    ):
+    for path in (f"{company.platform}/quotas/sales/usage", f"{company.named('shop')}/quotarequests"):
         assert "Forbidden" in refusal(company.tries("get", "--raw", f"{API}/{path}"))
 
 
@@ -306,10 +281,7 @@ def assert_her_selectors_reach_no_other_department(company: Company) -> None:
     assert "quotas select namespace" in company.claims("speech", 1)
     assert company.claims("shop", 1) == ""
     applied = company.cluster.get("aq", "-n", company.named("shop"))["items"]
-    assert sorted(applied_quota["spec"]["quotaRef"]["name"] for applied_quota in applied) == [
-        "sales",
-        "shop",
-    ]
+    assert sorted(applied_quota["spec"]["quotaRef"]["name"] for applied_quota in applied) == ["sales", "shop"]
     parent = company.cluster.get(QUOTAS, "research", "-n", company.platform)
     assert parent["status"]["used"] == {GPU: "46"}
     readable = (

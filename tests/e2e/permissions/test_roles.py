@@ -28,11 +28,7 @@ MAY_NOT = "cannot {} resource"
 
 def a_private_binding(namespace: str) -> Object:
     return a_binding(
-        name="mine",
-        namespace=namespace,
-        kind="PrivateSecretBinding",
-        quotas=["quota"],
-        quota_namespace=namespace,
+        name="mine", namespace=namespace, kind="PrivateSecretBinding", quotas=["quota"], quota_namespace=namespace
     )
 
 
@@ -125,12 +121,7 @@ def test_an_admin_can_bind_secrets_of_the_namespace(cluster, namespace) -> None:
     cluster.apply(a_core("Secret", "own", namespace))
     unlimited = a_binding(name="own", namespace=namespace, kind=binding["kind"], secret="own")
 
-    assert [
-        may.create(binding),
-        may.label("psb/mine"),
-        may.create(unlimited),
-        may("delete", "psb", "own"),
-    ] == [""] * 4
+    assert [may.create(binding), may.label("psb/mine"), may.create(unlimited), may("delete", "psb", "own")] == [""] * 4
     assert mentions(may.replace({**binding, "quotas": []}), "update", f"{namespace}/quota")
     assert mentions(may("delete", "psb", "mine"), "update", f"{namespace}/quota")
 
@@ -151,8 +142,7 @@ def test_users_without_a_role_can_only_read_profiles(cluster, namespace) -> None
 def operator(cluster: RealCluster, namespace: str) -> Hands:
     """A user with the role `quotaapi:operator`, bound as in docs/tasks/roles.md."""
     group = f"operators-{namespace}"
-    cluster.kubectl("create", "clusterrolebinding", group, "--clusterrole=quotaapi:operator",
-                    f"--group={group}")  # fmt: skip
+    cluster.kubectl("create", "clusterrolebinding", group, "--clusterrole=quotaapi:operator", f"--group={group}")
     who = person(cluster, f"sam-{namespace}", group)
     wait_allowed(cluster, who, "create", "quotas.garden.sapcloud.io", "-n", namespace)
     return Hands(cluster, who, namespace)
@@ -188,10 +178,12 @@ def test_an_operator_can_bind_a_secret_with_the_right_to_read_it(cluster, namesp
 
     denied = operator.create(lent)
     # As docs/tasks/roles.md has it.
-    cluster.kubectl("create", "role", "account", "-n", namespace, "--verb=get",
-                    "--resource=secrets", "--resource-name=account")  # fmt: skip
-    cluster.kubectl("create", "rolebinding", "account", "-n", namespace, "--role=account",
-                    f"--group=operators-{namespace}")  # fmt: skip
+    cluster.kubectl(
+        "create", "role", "account", "-n", namespace, "--verb=get", "--resource=secrets", "--resource-name=account"
+    )
+    cluster.kubectl(
+        "create", "rolebinding", "account", "-n", namespace, "--role=account", f"--group=operators-{namespace}"
+    )
 
     assert "cannot reference a secret you are not allowed to read" in denied
     # The server caches the denial for a short time.

@@ -26,12 +26,7 @@ def namespaces(cluster: RealCluster, namespace: str) -> Iterator[list[str]]:
     names = [f"garden-{word}-{uuid4().hex[:6]}" for word in ("mine", "other")]
     cluster.apply(
         a_quota(name="total", namespace=namespace, metrics={"cpu": "16"}),
-        a_quota(
-            name="share",
-            namespace=namespace,
-            scope="project",
-            metrics={"cpu": "14", "gpu": "0"},
-        ),
+        a_quota(name="share", namespace=namespace, scope="project", metrics={"cpu": "14", "gpu": "0"}),
     )
     for name in names:
         binding = a_binding(namespace=name, quotas=["total", "share"], quota_namespace=namespace)
@@ -133,14 +128,7 @@ def test_the_plugin_decides_as_the_user_whom_the_kubeconfig_impersonates(
     config = decode_yaml(cluster.admin.read_bytes()).value
     config["users"][0]["user"]["as"] = "nobody"
     (tmp_path / "config").write_bytes(encode(config))
-    approve = [
-        f"--kubeconfig={tmp_path}/config",
-        "-n",
-        namespaces[0],
-        "approve",
-        "request",
-        "--yes",
-    ]
+    approve = [f"--kubeconfig={tmp_path}/config", "-n", namespaces[0], "approve", "request", "--yes"]
 
     assert kubectl_quota(approve) == 1
     assert "cannot get resource" in capsys.readouterr().err
@@ -156,16 +144,15 @@ def test_a_decision_needs_the_verb_approve_on_the_quota(cluster, namespace, name
     request["spec"]["quotaRef"]["namespace"] = namespace
     cluster.apply(request)
     who = person(cluster, f"sue-{namespace}", group)
-    cluster.kubectl("create", "clusterrolebinding", group, "--clusterrole=quotaapi:approver",
-                    f"--group={group}")  # fmt: skip
+    cluster.kubectl("create", "clusterrolebinding", group, "--clusterrole=quotaapi:approver", f"--group={group}")
     wait_allowed(cluster, who, "update", f"quotarequests.{GROUP}", "--subresource=approval", "-n", mine)
 
     assert mentions(decide(cluster, who, mine), "approve verb", f"{namespace}/share")
 
-    cluster.kubectl("create", "role", "approve-quotas", "-n", namespace, "--verb=approve",
-                    f"--resource=quotas.{GROUP}")  # fmt: skip
-    cluster.kubectl("create", "rolebinding", "approve-quotas", "-n", namespace,
-                    "--role=approve-quotas", f"--group={group}")  # fmt: skip
+    cluster.kubectl("create", "role", "approve-quotas", "-n", namespace, "--verb=approve", f"--resource=quotas.{GROUP}")
+    cluster.kubectl(
+        "create", "rolebinding", "approve-quotas", "-n", namespace, "--role=approve-quotas", f"--group={group}"
+    )
     cluster.wait(lambda: decide(cluster, who, mine) == "")  # a denial is cached for ten seconds
     usage = cluster.get("quotausages", f"{namespace}.share", "-n", mine)
     assert usage["status"]["hard"]["gpu"] == "1"

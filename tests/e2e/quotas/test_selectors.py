@@ -77,9 +77,7 @@ async def team(cluster: RealCluster, namespace: str) -> AsyncIterator[Team]:
                 await made.api.request("DELETE", f"namespaces/{tenant}/{plural}")
 
 
-async def test_a_namespace_that_is_created_with_its_label_and_filled_at_once_is_never_over(
-    team: Team,
-) -> None:
+async def test_a_namespace_that_is_created_with_its_label_and_filled_at_once_is_never_over(team: Team) -> None:
     await team.api.have(team.a_quota("project", 2))
 
     for _ in range(100):

@@ -67,11 +67,7 @@ async def test_the_clusters_controllers_are_exempt(api, name) -> None:
     ("apply", "delete"),
     [
         ("helm upgrade --install many chart", "helm uninstall many"),
-        pytest.param(
-            "kubectl apply -k set",
-            "kubectl delete --wait=false -k set",
-            marks=pytest.mark.exhaustive,
-        ),
+        pytest.param("kubectl apply -k set", "kubectl delete --wait=false -k set", marks=pytest.mark.exhaustive),
         pytest.param(f"{FLUX_APPLY} set", "kubectl delete --wait=false -k set", marks=pytest.mark.exhaustive),
     ],
     ids=["helm", "kubectl", "flux"],

@@ -177,12 +177,7 @@ async def test_a_team_without_budget_leaves_all_gpus_to_the_other_until_a_grant(
         assert "Admitted" not in conditions_of(await poor.until_workload(name, is_waiting))
 
     (applied,) = await poor.api.items("AppliedQuota", poor.name)
-    facts = (
-        f"{poor.name}/quota",
-        GPU,
-        applied["status"]["budget"]["renewalTime"],
-        "kubectl quota request",
-    )
+    facts = (f"{poor.name}/quota", GPU, applied["status"]["budget"]["renewalTime"], "kubectl quota request")
     cluster.wait(lambda: WAITING.encode() in cluster.kubectl("describe", "job/train", "-n", poor.name).stdout)
     described = cluster.kubectl("describe", "job/train", "-n", poor.name).stdout.decode()
     assert described.count(WAITING) == 1
@@ -372,11 +367,5 @@ def test_the_webhook_needs_its_token_and_the_meter_cannot_change_it(cluster, met
     for path in ("/kueue/", "/kueue/guess"):
         assert meters[0].request("POST", path, b"{}")[0] == 403
     for verb in ("create", "update", "patch"):
-        asked = (
-            "auth",
-            "can-i",
-            verb,
-            f"mutatingwebhookconfigurations/{WEBHOOK_NAME}",
-            f"--as={ACCOUNT}",
-        )
+        asked = ("auth", "can-i", verb, f"mutatingwebhookconfigurations/{WEBHOOK_NAME}", f"--as={ACCOUNT}")
         assert cluster.kubectl(*asked, check=False).stdout.strip() == b"no"

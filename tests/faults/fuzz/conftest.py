@@ -17,9 +17,7 @@ def target(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
     with (
         running_etcd(tmp_path_factory.mktemp("etcd")) as etcd,
         ServerProcess(
-            tmp_path_factory.mktemp("server") / "data",
-            etcd_servers=etcd.endpoint,
-            arguments=(*QUIET, *SHORT),
+            tmp_path_factory.mktemp("server") / "data", etcd_servers=etcd.endpoint, arguments=(*QUIET, *SHORT)
         ) as server,
     ):
         target = Target(server, etcd.endpoint, server.ssl_context())

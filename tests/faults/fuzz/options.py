@@ -42,10 +42,7 @@ _VERSIONS: Final[Mapping[str, int]] = {
     "18446744073709551616": 400,
     "9" * 400: 400,
 }
-_DRY_RUNS: Final[Mapping[str, int]] = {
-    "All": OK,
-    **dict.fromkeys(("", "all", "All ", "true", "None", "All,All"), 422),
-}
+_DRY_RUNS: Final[Mapping[str, int]] = {"All": OK, **dict.fromkeys(("", "all", "All ", "true", "None", "All,All"), 422)}
 _MANAGERS: Final[Mapping[str, int]] = {
     "": OK,
     "me": OK,
@@ -119,11 +116,7 @@ OPTIONS: Final[Mapping[str, Mapping[str, Mapping[str, int]]]] = {
     "create": _WRITES,
     "update": _WRITES,
     "patch": {**_WRITES, "force": dict.fromkeys(_TRUTHS, 422)},
-    "apply": {
-        **_WRITES,
-        "fieldManager": {**_MANAGERS, "": 422},
-        "force": _TRUTHS,
-    },
+    "apply": {**_WRITES, "fieldManager": {**_MANAGERS, "": 422}, "force": _TRUTHS},
     "delete": _DELETES,
     "deletecollection": {
         **_LISTS,

@@ -189,13 +189,7 @@ GARBAGE: Final[tuple[bytes, ...]] = (
     *(b'"\\ud800"', b'{"kind":"Quota","kind":"Shoot"}', b"a: &a [*a]", b"a: !!python/object:os {}"),
     b"a: &a [x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a]\nc: &c [*b,*b,*b,*b,*b,*b,*b,*b]\n"
     b"d: &d [*c,*c,*c,*c,*c,*c,*c,*c]\ne: &e [*d,*d,*d,*d,*d,*d,*d,*d]\nf: [*e,*e,*e,*e,*e,*e,*e,*e]\n",
-    *(
-        b"--- a\n--- b\n",
-        b"? [a]\n: b",
-        b"x: 0o7\ny: 0x7\nz: 1:30\nw: 2001-01-01",
-        b"\t- a",
-        b"%YAML 9",
-    ),
+    *(b"--- a\n--- b\n", b"? [a]\n: b", b"x: 0o7\ny: 0x7\nz: 1:30\nw: 2001-01-01", b"\t- a", b"%YAML 9"),
 )
 
 

@@ -43,19 +43,7 @@ SEGMENTS = st.one_of(
     st.sampled_from(
         (
             *("", ".", "..", "%2e%2e", "%2E", "%2f", "%5c", "%00", "%0d%0a", "%ff%fe", "%c0%af"),
-            *(
-                "%",
-                "%1",
-                "%zz",
-                "%25",
-                "%2525",
-                "namespaces",
-                "quotas",
-                "status",
-                "watch",
-                "*",
-                ";",
-            ),
+            *("%", "%1", "%zz", "%25", "%2525", "namespaces", "quotas", "status", "watch", "*", ";"),
             *("x" * 300, "a" * 5000, "~", "@", ":", "%E2%82%AC", "garden-trial", "quota", "-", "_"),
         )
     ),
@@ -128,16 +116,7 @@ def test_queries(target: Target, query) -> None:
             *("Accept", "Content-Type", "Accept-Encoding", "Authorization", "If-None-Match"),
             *("User-Agent", "Audit-Id", "Impersonate-User", "X-Remote-User", "X-Remote-Extra-a%zz"),
             *("Impersonate-Extra-scopes", "Transfer-Encoding"),
-            *(
-                "Cookie",
-                "Range",
-                "Expect",
-                "Connection",
-                "Upgrade",
-                "X-Forwarded-For",
-                "Te",
-                "Date",
-            ),
+            *("Cookie", "Range", "Expect", "Connection", "Upgrade", "X-Forwarded-For", "Te", "Date"),
             *("Sec-WebSocket-Key", "Sec-WebSocket-Protocol", "Content-Encoding", "Origin"),
         )
     ),
@@ -324,9 +303,7 @@ def test_random_bodies(target: Target, method) -> None:
         assert answer.status >= 400, answer
 
 
-def test_a_request_inside_a_body_is_not_executed(
-    target: Target,
-) -> None:
+def test_a_request_inside_a_body_is_not_executed(target: Target) -> None:
     """A body that looks like a request is only data."""
     smuggled = request("DELETE", f"{QUOTAS}/quota")
     before = target.fingerprint()

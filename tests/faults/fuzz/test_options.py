@@ -27,10 +27,7 @@ METHODS: Final = {
     "delete": "DELETE",
     "deletecollection": "DELETE",
 }
-MEDIA_TYPES: Final = {
-    "patch": "application/merge-patch+json",
-    "apply": "application/apply-patch+yaml",
-}
+MEDIA_TYPES: Final = {"patch": "application/merge-patch+json", "apply": "application/apply-patch+yaml"}
 OF_COLLECTIONS: Final = ("list", "watch", "create", "deletecollection")
 REFUSALS: Final = {400: "BadRequest", 422: "Invalid"}
 SEEDS: Final = {obj["kind"]: obj for obj in SEED}

@@ -13,10 +13,7 @@ EXAMPLES = 1000
 """About 15 ms each."""
 
 
-@settings(
-    max_examples=EXAMPLES,
-    suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large],
-)
+@settings(max_examples=EXAMPLES, suppress_health_check=[HealthCheck.too_slow, HealthCheck.data_too_large])
 @given(sent=requests())
 def test_every_request_gets_a_response_and_refused_ones_change_nothing(target: Target, sent: Request) -> None:
     before = target.fingerprint()

@@ -39,26 +39,14 @@ YAML = "application/yaml"
 LONG = "x" * (3 * 1024 * 1024 - 4096)
 BODIES: dict[str, tuple[str, Callable[[], bytes], set[int]]] = {
     "a label of 3 MiB": (JSON, lambda: codec.encode(quota_with(labels={"a": LONG})), {422}),
-    "an annotation of 3 MiB": (
-        JSON,
-        lambda: codec.encode(quota_with(annotations={"a": LONG})),
-        {422},
-    ),
-    "10,000 labels": (
-        JSON,
-        lambda: codec.encode(quota_with(labels={f"k{n}": "v" for n in range(10_000)})),
-        {201},
-    ),
+    "an annotation of 3 MiB": (JSON, lambda: codec.encode(quota_with(annotations={"a": LONG})), {422}),
+    "10,000 labels": (JSON, lambda: codec.encode(quota_with(labels={f"k{n}": "v" for n in range(10_000)})), {201}),
     "100,000 labels, all wrong": (
         JSON,
         lambda: codec.encode(quota_with(labels={f"k/{n}/x": "v!" for n in range(100_000)})),
         {422},
     ),
-    "100,000 labels": (
-        JSON,
-        lambda: codec.encode(quota_with(labels={f"k{n}": "v" for n in range(100_000)})),
-        {413},
-    ),
+    "100,000 labels": (JSON, lambda: codec.encode(quota_with(labels={f"k{n}": "v" for n in range(100_000)})), {413}),
     "100,000 finalizers": (
         JSON,
         lambda: codec.encode(quota_with(finalizers=[f"a.b/c{n}" for n in range(100_000)])),
@@ -75,21 +63,13 @@ BODIES: dict[str, tuple[str, Callable[[], bytes], set[int]]] = {
         {400},
     ),
     "a name that is no ASCII": (JSON, lambda: codec.encode(quota_with(name="größe")), {422}),
-    "a name with a right-to-left mark": (
-        JSON,
-        lambda: codec.encode(quota_with(name="a\u202eb")),
-        {422},
-    ),
+    "a name with a right-to-left mark": (JSON, lambda: codec.encode(quota_with(name="a\u202eb")), {422}),
     "200,000 unknown fields": (
         JSON,
         lambda: codec.encode(a_quota(name="hostile") | {f"u{n}": 1 for n in range(200_000)}),
         {201, 409, 422},
     ),
-    "150,000 preserved fields": (
-        JSON,
-        lambda: codec.encode(preserved({f"k{n}": n for n in range(150_000)})),
-        {422},
-    ),
+    "150,000 preserved fields": (JSON, lambda: codec.encode(preserved({f"k{n}": n for n in range(150_000)})), {422}),
     "20,000 workers": (
         JSON,
         lambda: codec.encode(a_shoot(name="hostile", workers=[a_worker(name=f"w{n}") for n in range(20_000)])),
@@ -109,11 +89,7 @@ BODIES: dict[str, tuple[str, Callable[[], bytes], set[int]]] = {
     "objects 500,000 deep": (JSON, lambda: b'{"a":' * 500_000 + b"1" + b"}" * 500_000, {400}),
     "arrays three million deep": (JSON, lambda: b"[" * 3_000_000, {400}),
     "a YAML alias bomb": (YAML, yaml_bomb, {400}),
-    "YAML of three million bytes": (
-        YAML,
-        lambda: "\n".join(f"k{n}: {n}" for n in range(200_000)).encode(),
-        {400},
-    ),
+    "YAML of three million bytes": (YAML, lambda: "\n".join(f"k{n}: {n}" for n in range(200_000)).encode(), {400}),
     "an alias of a large list, five times": (
         YAML,
         lambda: b"a: &a [" + b"x," * 50_000 + b"]\nb: [*a,*a,*a,*a,*a]",
@@ -190,14 +166,7 @@ REQUESTS: dict[str, Request] = {
         f"{SHOOTS}/stands?dryRun=All",
         STRATEGIC,
         lambda: codec.encode(
-            {
-                "spec": {
-                    "x": {
-                        "$retainKeys": [f"k{n}" for n in range(60_000)],
-                        **{f"k{n}": 1 for n in range(60_000)},
-                    }
-                }
-            }
+            {"spec": {"x": {"$retainKeys": [f"k{n}" for n in range(60_000)], **{f"k{n}": 1 for n in range(60_000)}}}}
         ),
         {422},
     ),
@@ -227,11 +196,7 @@ REQUESTS: dict[str, Request] = {
         lambda: codec.encode(
             {
                 **a_quota(),
-                "metadata": {
-                    "name": "quota",
-                    "resourceVersion": "1",
-                    "labels": {f"k{n}": "v" for n in range(60_000)},
-                },
+                "metadata": {"name": "quota", "resourceVersion": "1", "labels": {f"k{n}": "v" for n in range(60_000)}},
             }
         ),
         {409},

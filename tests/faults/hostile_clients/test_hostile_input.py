@@ -13,13 +13,7 @@ import aiohttp
 import pytest
 
 from tests.faults.footprint import metrics
-from tests.faults.hostile_clients.hostile_requests import (
-    BODIES,
-    JSON,
-    REQUESTS,
-    Request,
-    request_named,
-)
+from tests.faults.hostile_clients.hostile_requests import BODIES, JSON, REQUESTS, Request, request_named
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.etcd.inspection import assert_exact, running_etcd
 from tests.helpers.monitoring.metrics import open_watches
@@ -99,10 +93,7 @@ async def carry_out(session: aiohttp.ClientSession, request: Request) -> None:
     method, path, media_type, make, statuses = request
     data = make()
     async with session.request(
-        method,
-        path,
-        data=io.BytesIO(data) if data else None,
-        headers={"Content-Type": media_type} if data else {},
+        method, path, data=io.BytesIO(data) if data else None, headers={"Content-Type": media_type} if data else {}
     ) as answer:
         text = await answer.text()
         assert answer.status in statuses, text[:500]
@@ -119,9 +110,7 @@ async def test_a_hostile_request_gets_a_short_response_and_others_are_served(ser
 
 
 @asynccontextmanager
-async def connection(
-    server: ServerProcess,
-) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
+async def connection(server: ServerProcess) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
     reader, writer = await asyncio.open_connection(
         "127.0.0.1", server.port, ssl=server.ssl_context(), server_hostname="127.0.0.1"
     )
@@ -142,9 +131,7 @@ async def trickle(writer: asyncio.StreamWriter, data: bytes, pause_seconds: floa
         await asyncio.sleep(pause_seconds)
 
 
-async def test_slow_heads_slow_bodies_and_silent_connections_are_closed(
-    server: ServerProcess,
-) -> None:
+async def test_slow_heads_slow_bodies_and_silent_connections_are_closed(server: ServerProcess) -> None:
     async with others_served(server), asyncio.TaskGroup() as group:
         group.create_task(slow_heads_are_cut_off(server))
         group.create_task(a_slow_body_is_a_408(server))
@@ -170,10 +157,7 @@ async def slow_heads_are_cut_off(server: ServerProcess) -> None:
 
 
 async def a_slow_body_is_a_408(server: ServerProcess) -> None:
-    async with (
-        connection(server) as (reader, writer),
-        asyncio.TaskGroup() as group,
-    ):
+    async with connection(server) as (reader, writer), asyncio.TaskGroup() as group:
         writer.write(
             f"POST {GROUP_PATH}/namespaces/garden-trial/quotas HTTP/1.1\r\nHost: x\r\n"
             "Content-Type: application/json\r\nContent-Length: 1000000\r\n\r\n".encode()
@@ -268,10 +252,7 @@ async def test_full_in_flight_limits_only_reject_requests_of_their_own_kind_from
 
 
 async def _upload(
-    session: aiohttp.ClientSession,
-    path: str,
-    body: Callable[[], AsyncIterator[bytes]],
-    headers: Mapping[str, str],
+    session: aiohttp.ClientSession, path: str, body: Callable[[], AsyncIterator[bytes]], headers: Mapping[str, str]
 ) -> int:
     """Try again after a 429: one of the dry runs had the last slot when the upload came."""
     while True:

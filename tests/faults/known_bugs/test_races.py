@@ -42,9 +42,7 @@ async def prepare(one: Replica, *quotas: Object) -> None:
         await one.put(obj)
 
 
-async def test_a_retry_after_a_conflict_does_not_admit_a_request_that_exceeds_a_quota(
-    counted,
-) -> None:
+async def test_a_retry_after_a_conflict_does_not_admit_a_request_that_exceeds_a_quota(counted) -> None:
     """One request fits both quotas, another only one of them. Their batch gets a conflict and is evaluated again."""
     backend = MemoryBackend()
     racing = Racing(backend)
@@ -110,10 +108,7 @@ async def test_a_resync_from_an_old_list_does_not_overwrite_newer_charges(counte
         assert (await leader.charge(QUOTA))["cpu"] == "4"
         assert await leader.violations() == []
         # The wrong ledger was repaired once, and the result needed no second repair.
-        assert (
-            counted("quotaapi_ledger_drift_total"),
-            counted("quotaapi_ledger_repaired_total"),
-        ) == (1, 1)
+        assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (1, 1)
 
 
 async def test_a_write_that_fails_charges_neither_quota() -> None:

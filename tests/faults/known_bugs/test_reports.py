@@ -53,9 +53,7 @@ async def account(api: Api) -> Account:
     return Account(api)
 
 
-async def test_an_object_that_exceeds_one_of_two_quotas_is_charged_to_neither(
-    account: Account,
-) -> None:
+async def test_an_object_that_exceeds_one_of_two_quotas_is_charged_to_neither(account: Account) -> None:
     await account.open({"cpu": "20"}, {"cpu": "2"})
     await account.api.have(account.shoot())
 
@@ -78,9 +76,7 @@ async def test_a_create_whose_name_exists_charges_nothing(account: Account) -> N
     assert await account.used() == {"cpu": "2"}
 
 
-async def test_creating_an_existing_name_gives_409_even_if_the_quota_is_full(
-    account: Account,
-) -> None:
+async def test_creating_an_existing_name_gives_409_even_if_the_quota_is_full(account: Account) -> None:
     await account.open({"cpu": "2"})
     await account.api.have(account.shoot())
 
@@ -120,9 +116,7 @@ async def test_a_shoot_cannot_be_moved_away_from_its_quotas(
     assert await account.used() == {"cpu": "2"}
 
 
-async def test_an_object_whose_binding_names_other_quotas_is_charged_to_those(
-    account: Account,
-) -> None:
+async def test_an_object_whose_binding_names_other_quotas_is_charged_to_those(account: Account) -> None:
     await account.open({"cpu": "20"})
     await account.api.have(account.shoot())
     other = a_quota(name="other", namespace=account.namespace, metrics={"cpu": "20"})
@@ -199,9 +193,7 @@ async def test_a_negative_number_of_machines_does_not_reduce_the_charge(account:
     assert await account.used() == {"cpu": "0"}
 
 
-async def test_limits_beyond_64_bits_and_fractions_are_stored_and_compared_exactly(
-    account: Account,
-) -> None:
+async def test_limits_beyond_64_bits_and_fractions_are_stored_and_compared_exactly(account: Account) -> None:
     await account.open({"memory": str(2**64), "cpu": "1.441"})
     api = account.api
 
@@ -225,12 +217,7 @@ async def test_a_ratio_of_one_and_a_half_is_not_rounded(account: Account) -> Non
     await account.open({"cpu": "100"})
     ratio = {"type": "Worker", "maxLimitRequestRatio": {"cpu": "1.5"}}
     await account.api.have(
-        an_object(
-            "ShootLimitRange",
-            name="ratio",
-            namespace=account.namespace,
-            spec={"limits": [ratio]},
-        )
+        an_object("ShootLimitRange", name="ratio", namespace=account.namespace, spec={"limits": [ratio]})
     )
 
     assert (await account.api.create(account.shoot("fits", minimum=2, maximum=3))).status == 201

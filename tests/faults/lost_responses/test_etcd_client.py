@@ -56,9 +56,7 @@ async def scripted(*answers: bytes | None) -> AsyncIterator[tuple[ScriptedServer
 
 
 @pytest.mark.parametrize("answer", [HANG_UP, OK[:-1], PROXY_ERROR, b"SSH-2.0-OpenSSH\r\n\r\n"])
-async def test_a_write_on_a_reused_connection_that_breaks_is_unanswered_and_not_repeated(
-    answer: bytes | None,
-) -> None:
+async def test_a_write_on_a_reused_connection_that_breaks_is_unanswered_and_not_repeated(answer: bytes | None) -> None:
     async with scripted(OK, answer, OK) as (server, client):
         await client.call("/kv/put", b"first")
         with pytest.raises(Unanswered):
@@ -116,9 +114,7 @@ async def test_a_200_that_is_an_error_or_cannot_be_read_is_unanswered(body: byte
 
 
 @pytest.mark.parametrize("line", [STOPPING, b'{"error":"stopped"}\n', b"<html>\n"])
-async def test_a_stream_that_ends_with_an_error_is_unavailable_and_avoids_its_endpoint(
-    line: bytes,
-) -> None:
+async def test_a_stream_that_ends_with_an_error_is_unavailable_and_avoids_its_endpoint(line: bytes) -> None:
     head = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n"
     async with scripted(head + line) as (_, client), client.stream("/watch", b"{}") as stream:
         with pytest.raises(Unavailable):

@@ -20,10 +20,7 @@ PUT = b"/v3/kv/put"
 async def test_a_write_whose_answer_is_lost_is_reported_as_it_was_applied(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         start = await stack.store.current_revision()
         proxy.lose_answer_to(TXN)
         committed = await stack.commits.commit(create("a", "b"))
@@ -37,10 +34,7 @@ async def test_a_write_whose_answer_is_lost_is_reported_as_it_was_applied(
 async def test_every_member_of_a_group_learns_its_outcome_after_a_lost_answer(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         proxy.lose_answer_to(TXN)
         outcomes = await asyncio.gather(*[stack.commits.commit(create(f"k{n}")) for n in range(9)])
         assert [out.records[f"k{n}"].position for n, out in enumerate(outcomes)] == list(range(9))
@@ -95,10 +89,7 @@ async def test_transactions_are_sent_again_ahead_of_the_queue(etcd_process: Etcd
 async def test_a_restart_of_etcd_leaves_no_outcome_unknown(
     etcd_process: EtcdProcess, prefix: str, arrives: bool
 ) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         start = (await stack.commits.commit(create("warm"))).revision
         (proxy.lose_answer_to if arrives else proxy.hold_request)(TXN)
         writing = asyncio.ensure_future(stack.commits.commit(create("a")))
@@ -140,10 +131,7 @@ async def test_without_a_lost_answer_a_transaction_is_one_request(etcd_process: 
 
 
 async def test_a_lost_answer_to_deletes_is_reported_as_deleted(etcd_process: EtcdProcess, prefix: str) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         seen = (await stack.commits.commit(create("a", "b"))).revision
         proxy.lose_answer_to(TXN)
         committed = await stack.commits.commit(Transaction({"a": seen, "b": seen}, [Delete("b"), Delete("a")]))

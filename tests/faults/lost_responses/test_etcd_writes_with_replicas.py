@@ -125,9 +125,7 @@ async def test_writes_continue_after_an_outcome_was_found_out(etcd_process: Etcd
         await stack.commits.commit(create("warm"))
         proxy.hold_request(TXN)
         writing = asyncio.gather(
-            stack.commits.commit(create("a")),
-            stack.commits.commit(create("b")),
-            return_exceptions=True,
+            stack.commits.commit(create("a")), stack.commits.commit(create("b")), return_exceptions=True
         )
         await proxy.holding.wait()
         await other.commits.commit(create("a"))

@@ -23,11 +23,7 @@ def once(count: int, action: Callable[[], None]) -> Callable[[int], None]:
     return answered
 
 
-KILLED_AFTER = [
-    pytest.param(20, marks=pytest.mark.slow),
-    300,
-    pytest.param(650, marks=pytest.mark.slow),
-]
+KILLED_AFTER = [pytest.param(20, marks=pytest.mark.slow), 300, pytest.param(650, marks=pytest.mark.slow)]
 
 
 @pytest.mark.parametrize("after", KILLED_AFTER)

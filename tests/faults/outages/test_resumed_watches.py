@@ -163,9 +163,7 @@ async def two_replicas(
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "writes",
-    [WRITES, pytest.param(MANY_WRITES, marks=pytest.mark.exhaustive)],
-    ids=["some", "many"],
+    "writes", [WRITES, pytest.param(MANY_WRITES, marks=pytest.mark.exhaustive)], ids=["some", "many"]
 )
 @pytest.mark.parametrize("how", ["restarted", "restarted and cut off", "cut off"])
 async def test_nobody_lists_again_after_a_replica_was_away(

@@ -31,10 +31,7 @@ async def clock_jumps(bounds: Bounds) -> None:
             "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
         }
-        async with (
-            one_etcd() as etcd,
-            rig(etcd.endpoint, bounds, replicas=2, environment=environment) as running,
-        ):
+        async with one_etcd() as etcd, rig(etcd.endpoint, bounds, replicas=2, environment=environment) as running:
             api = running.apis[0]
             terms = await _terms(running.sessions)
             for _ in range(bounds.rounds):

@@ -24,12 +24,7 @@ async def kill_both(bounds: Bounds) -> None:
         await _kill(bounds, running, running.servers, etcd)
 
 
-async def _kill(
-    bounds: Bounds,
-    running: Rig,
-    servers: Sequence[ServerProcess],
-    etcd: EtcdProcess | None,
-) -> None:
+async def _kill(bounds: Bounds, running: Rig, servers: Sequence[ServerProcess], etcd: EtcdProcess | None) -> None:
     rng = random.Random(bounds.seed)
     async with running.load() as load:
         for _ in range(bounds.rounds):

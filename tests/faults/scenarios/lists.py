@@ -54,10 +54,7 @@ async def lists_unread(bounds: Bounds) -> None:
     """
     seconds = max(15, bounds.listers * bounds.objects // LISTS_PER_SECOND)
     arguments = ("--request-timeout", f"{seconds}s", "--watch-cache-size", str(bounds.window))
-    async with (
-        one_etcd() as etcd,
-        rig(etcd.endpoint, bounds, arguments=arguments) as running,
-    ):
+    async with one_etcd() as etcd, rig(etcd.endpoint, bounds, arguments=arguments) as running:
         await running.apis[0].have(a_quota())
         await fill(etcd.endpoint, bounds.objects, padding=PADDING)
         await _filled(running, bounds.objects)

@@ -39,12 +39,7 @@ async def _in(bounds: Bounds, faults: ConnectionFaults) -> None:
     async with (
         one_etcd() as etcd,
         fault_proxy(etcd.port, seed=bounds.seed) as proxy,
-        rig(
-            etcd.endpoint,
-            bounds,
-            replicas=2,
-            etcd_servers=(proxy.endpoint, etcd.endpoint),
-        ) as running,
+        rig(etcd.endpoint, bounds, replicas=2, etcd_servers=(proxy.endpoint, etcd.endpoint)) as running,
         running.load() as load,
     ):
         for _ in range(bounds.rounds):

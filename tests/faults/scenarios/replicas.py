@@ -72,11 +72,7 @@ async def many_come_and_go(bounds: Bounds) -> None:
             for n, scope in enumerate(["secret", "project"] * 5)
         ]
         bindings = [
-            a_binding(
-                name="many",
-                namespace=f"team-{n}",
-                quotas=[f"q-{2 * (n % 5)}", f"q-{2 * (n % 5) + 1}"],
-            )
+            a_binding(name="many", namespace=f"team-{n}", quotas=[f"q-{2 * (n % 5)}", f"q-{2 * (n % 5) + 1}"])
             for n in range(bounds.namespaces)
         ]
         others = a_profile(name="other")

@@ -34,10 +34,7 @@ async def nothing_grows(bounds: Bounds) -> None:
     """Shoots are created and deleted while watchers connect and disconnect."""
     # Long enough that every revision is verified before it is compacted.
     compaction = f"{max(5, 6 * bounds.verify_seconds):g}s"
-    arguments = (
-        *("--watch-cache-size", str(bounds.window)),
-        *("--etcd-compaction-interval", compaction),
-    )
+    arguments = (*("--watch-cache-size", str(bounds.window)), *("--etcd-compaction-interval", compaction))
     async with (
         one_etcd(arguments=LARGE_DATABASE) as etcd,
         rig(etcd.endpoint, bounds, arguments=arguments) as running,

@@ -70,11 +70,7 @@ async def _free_space(etcd_url: str) -> None:
     await call(etcd_url, "kv/deleterange", {"key": "Z2FyYmFnZQ=="})
     await compact(etcd_url)
     await call(etcd_url, "maintenance/defragment", {})
-    await call(
-        etcd_url,
-        "maintenance/alarm",
-        {"action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": "0"},
-    )
+    await call(etcd_url, "maintenance/alarm", {"action": "DEACTIVATE", "alarm": "NOSPACE", "memberID": "0"})
     alarms = await call(etcd_url, "maintenance/alarm", {"action": "GET"})
     for alarm in alarms.get("alarms", ()):
         await call(etcd_url, "maintenance/alarm", {"action": "DEACTIVATE", **alarm})
@@ -83,9 +79,7 @@ async def _free_space(etcd_url: str) -> None:
 async def keys(etcd_url: str) -> list[str]:
     """The keys of all objects and ledgers, without the spending and the books that outlast them."""
     found = await call(
-        etcd_url,
-        "kv/range",
-        {"key": _base64("/registry/"), "range_end": _base64("/registry0"), "keys_only": True},
+        etcd_url, "kv/range", {"key": _base64("/registry/"), "range_end": _base64("/registry0"), "keys_only": True}
     )
     names = [base64.b64decode(stored["key"]).decode() for stored in found.get("kvs", ())]
     prefixes = (INTERNAL, IDLE_SPENDING, NAMESPACE_LEDGERS, UNCACHED)

@@ -2,16 +2,7 @@
 
 import pytest
 
-from tests.faults.scenarios import (
-    BRIEF,
-    SCENARIOS,
-    connections,
-    lists,
-    of,
-    replicas,
-    resources,
-    watches,
-)
+from tests.faults.scenarios import BRIEF, SCENARIOS, connections, lists, of, replicas, resources, watches
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(900)]
 

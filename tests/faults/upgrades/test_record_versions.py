@@ -36,9 +36,7 @@ async def put(etcd_url: str, key: str, value: str) -> None:
 
 
 @pytest.mark.slow
-async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(
-    tmp_path: Path,
-) -> None:
+async def test_a_record_in_a_newer_format_is_neither_misread_nor_overwritten(tmp_path: Path) -> None:
     with (
         running_etcd(tmp_path / "etcd") as etcd,
         ServerProcess(tmp_path / "server", etcd_servers=etcd.endpoint) as server,
@@ -90,9 +88,7 @@ async def _until_refused(api: Api) -> int:
 
 
 @pytest.mark.slow
-async def test_a_server_does_not_become_ready_with_records_that_it_cannot_read(
-    tmp_path: Path,
-) -> None:
+async def test_a_server_does_not_become_ready_with_records_that_it_cannot_read(tmp_path: Path) -> None:
     with running_etcd(tmp_path / "etcd") as etcd:
         await put(etcd.endpoint, QUOTA, '{"v":7,"p":"000","t":"0000000000000000"}\n{}')
         server = ServerProcess(tmp_path / "server", etcd_servers=etcd.endpoint)
@@ -105,9 +101,7 @@ async def test_a_server_does_not_become_ready_with_records_that_it_cannot_read(
 
 
 @pytest.mark.slow
-async def test_no_response_is_wrong_during_a_rolling_restart(
-    tmp_path: Path,
-) -> None:
+async def test_no_response_is_wrong_during_a_rolling_restart(tmp_path: Path) -> None:
     """Under load, each old replica gets SIGTERM while a new one is serving."""
     with running_etcd(tmp_path / "etcd") as etcd:
         with (

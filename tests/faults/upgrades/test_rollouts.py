@@ -81,11 +81,7 @@ async def test_no_write_fails_during_a_rollout_and_a_rollback(tmp_path: Path) ->
 
     def pods(generation: str, etcd_url: str) -> Sequence[ServerProcess]:
         return [
-            ServerProcess(
-                tmp_path / f"{generation}-{number}",
-                etcd_servers=etcd_url,
-                tokens={TOKEN: "admin"},
-            )
+            ServerProcess(tmp_path / f"{generation}-{number}", etcd_servers=etcd_url, tokens={TOKEN: "admin"})
             for number in range(2)
         ]
 

@@ -18,10 +18,7 @@ from tests.helpers.waiting import until
 
 QUOTA = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 SHOOT = "/registry/garden.sapcloud.io/shoots/garden-dev/shoot"
-LATER_FORMATS = {
-    "format": (b'{"v":6', b'{"v":7'),
-    "part": (b'"charge"', b'"deposit":1,"charge"'),
-}
+LATER_FORMATS = {"format": (b'{"v":6', b'{"v":7'), "part": (b'"charge"', b'"deposit":1,"charge"')}
 
 
 def etcd(url: str, method: str, **body: Any) -> dict[str, Any]:
@@ -104,18 +101,12 @@ async def test_nothing_is_admitted_to_a_quota_with_a_metric_that_only_a_later_re
             put(own_etcd_url, QUOTA, known.replace(b'"gpu":', b'"qpu":'))
             await until_listed(api, "qpu")
 
-            refused = [
-                await api.create(a_shoot(name="never")),
-                await api.delete("Shoot", "garden-dev", "shoot"),
-            ]
+            refused = [await api.create(a_shoot(name="never")), await api.delete("Shoot", "garden-dev", "shoot")]
             admitted = await api.create(a_shoot(name="another", binding="other"))
 
             assert [answer.status for answer in refused if answer.status < 500] == []
             assert admitted.status == 201
-            assert {shoot["metadata"]["name"] for shoot in await api.items("Shoot")} == {
-                "shoot",
-                "another",
-            }
+            assert {shoot["metadata"]["name"] for shoot in await api.items("Shoot")} == {"shoot", "another"}
 
 
 async def until_listed(api: Api, metric: str) -> None:

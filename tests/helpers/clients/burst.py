@@ -59,9 +59,7 @@ def shoots() -> list[Object]:
 
 async def have_quota(api: Api) -> None:
     await api.have(
-        a_profile(),
-        a_quota(name="burst", metrics={"shoots": str(LIMIT)}),
-        a_binding(name="burst", quotas=["burst"]),
+        a_profile(), a_quota(name="burst", metrics={"shoots": str(LIMIT)}), a_binding(name="burst", quotas=["burst"])
     )
 
 

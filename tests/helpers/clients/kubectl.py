@@ -105,12 +105,7 @@ class Kubectl:
 
     def _environment(self, editor: Path | None) -> dict[str, str]:
         edit = {"KUBE_EDITOR": str(editor)} if editor is not None else {}
-        return {
-            "HOME": str(self.home),
-            "PATH": os.environ["PATH"],
-            "TMPDIR": str(self.home),
-            **edit,
-        }
+        return {"HOME": str(self.home), "PATH": os.environ["PATH"], "TMPDIR": str(self.home), **edit}
 
 
 class Lines:

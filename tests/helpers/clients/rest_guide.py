@@ -15,17 +15,7 @@ from tests.helpers.server.process import ROOT
 
 PAGE = "docs/tasks/rest-api.md"
 
-_SESSIONS = (
-    "create",
-    "defaults",
-    "shoot",
-    "invalid",
-    "forbidden",
-    "conflict",
-    "patch",
-    "watch",
-    "delete",
-)
+_SESSIONS = ("create", "defaults", "shoot", "invalid", "forbidden", "conflict", "patch", "watch", "delete")
 # A command continues on indented lines.
 _COMMAND = re.compile(r"^\$ (.*\n(?: {4}.*\n)*)", re.MULTILINE)
 

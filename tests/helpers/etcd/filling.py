@@ -25,10 +25,7 @@ async def fill(etcd_url: str, count: int, *, like: str = "quota", padding: int =
             name = f"{like}-{number:05}"
             quota["metadata"] |= {"name": name, "uid": str(uuid.UUID(int=number))}
             value = head.replace(b'"p":"000"', b'"p":"%03d"' % (number - start), 1)
-            put = {
-                "key": _encoded(f"{KEY}/{name}".encode()),
-                "value": _encoded(value + b"\n" + codec.encode(quota)),
-            }
+            put = {"key": _encoded(f"{KEY}/{name}".encode()), "value": _encoded(value + b"\n" + codec.encode(quota))}
             puts.append({"request_put": put})
         await call(etcd_url, "kv/txn", {"success": puts})
 
@@ -45,10 +42,7 @@ async def expire_leases(etcd_url: str) -> None:
 
 
 async def call(etcd_url: str, method: str, body: dict[str, object]) -> dict[str, list[dict[str, str]]]:
-    async with (
-        aiohttp.ClientSession() as session,
-        session.post(f"{etcd_url}/v3/{method}", json=body) as answer,
-    ):
+    async with aiohttp.ClientSession() as session, session.post(f"{etcd_url}/v3/{method}", json=body) as answer:
         found: dict[str, list[dict[str, str]]] = await answer.json(content_type=None)
         assert answer.status == 200 or "compacted" in str(found), found
         return found

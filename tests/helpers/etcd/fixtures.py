@@ -32,9 +32,7 @@ def shared_etcds(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str,
 
 @pytest.fixture(params=EACH_BINARY)
 def etcd_process(
-    request: pytest.FixtureRequest,
-    shared_etcds: dict[str, EtcdProcess],
-    tmp_path_factory: pytest.TempPathFactory,
+    request: pytest.FixtureRequest, shared_etcds: dict[str, EtcdProcess], tmp_path_factory: pytest.TempPathFactory
 ) -> EtcdProcess:
     """Provides a running etcd that is shared with other tests."""
     name = request.param

@@ -39,12 +39,7 @@ class EtcdProcess:
     """
 
     def __init__(
-        self,
-        directory: Path,
-        *,
-        binary: str = "",
-        max_txn_ops: int = 128,
-        arguments: tuple[str, ...] = (),
+        self, directory: Path, *, binary: str = "", max_txn_ops: int = 128, arguments: tuple[str, ...] = ()
     ) -> None:
         self._directory = directory
         self.binary = binary or next(iter(BINARIES.values()))

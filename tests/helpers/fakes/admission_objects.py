@@ -40,9 +40,4 @@ def page(objects: dict[Key, Object], path: list[str], start: int, version: str) 
     ]
     end = start + PAGE
     metadata = {"resourceVersion": version, "continue": str(end) if items[end:] else ""}
-    return {
-        "apiVersion": api_version,
-        "kind": f"{kind}List",
-        "metadata": metadata,
-        "items": items[start:end],
-    }
+    return {"apiVersion": api_version, "kind": f"{kind}List", "metadata": metadata, "items": items[start:end]}

@@ -186,17 +186,8 @@ class Cluster:
         change.set()
 
     def _config_map(self) -> Object:
-        metadata = {
-            "name": CONFIG,
-            "namespace": "kube-system",
-            "resourceVersion": str(self._version),
-        }
-        return {
-            "apiVersion": "v1",
-            "kind": "ConfigMap",
-            "metadata": metadata,
-            "data": dict(self.config),
-        }
+        metadata = {"name": CONFIG, "namespace": "kube-system", "resourceVersion": str(self._version)}
+        return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": dict(self.config)}
 
     async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
         if request.path == "/version":
@@ -272,10 +263,7 @@ class Cluster:
         if request.method == "PATCH":
             assert request.headers["Content-Type"] == "application/apply-patch+yaml"
             obj = decode_json(body).value
-            if obj["metadata"].pop("resourceVersion", None) not in (
-                None,
-                self._applied_at[request.path],
-            ):
+            if obj["metadata"].pop("resourceVersion", None) not in (None, self._applied_at[request.path]):
                 return _json({"kind": "Status", "reason": "Conflict", "code": 409}, 409)
             if obj != self.applied.get(request.path):
                 self.applied[request.path] = obj
@@ -302,13 +290,7 @@ class Cluster:
             return _json({"kind": "PartialObjectMetadata"}) if key in self.secrets else _missing(what)
         if len(parts) == 3:
             metadata = {"resourceVersion": str(self._version)}
-            return _json(
-                {
-                    "kind": "NamespaceList",
-                    "metadata": metadata,
-                    "items": list(self.namespaces.values()),
-                }
-            )
+            return _json({"kind": "NamespaceList", "metadata": metadata, "items": list(self.namespaces.values())})
         found = self.namespaces.get(parts[3])
         return _json(found) if found else _missing(what)
 

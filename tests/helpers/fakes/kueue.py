@@ -77,17 +77,8 @@ def suspends_job(workload: Object) -> bool:
 
 def workload_for(job: Object) -> Object:
     metadata = job["metadata"]
-    owner = {
-        "apiVersion": "batch/v1",
-        "kind": "Job",
-        "name": metadata["name"],
-        "uid": metadata["uid"],
-    }
-    pod_set = {
-        "name": "main",
-        "count": job["spec"]["parallelism"],
-        "template": job["spec"]["template"],
-    }
+    owner = {"apiVersion": "batch/v1", "kind": "Job", "name": metadata["name"], "uid": metadata["uid"]}
+    pod_set = {"name": "main", "count": job["spec"]["parallelism"], "template": job["spec"]["template"]}
     return {
         "apiVersion": API_VERSION,
         "kind": "Workload",

@@ -18,14 +18,7 @@ from apis.meta.storage.transaction import (
     TransactionConflict,
     Unavailable,
 )
-from storage.interface import (
-    Expired,
-    HistoryEvent,
-    RawEvent,
-    RawPage,
-    StorageError,
-    TooLargeResourceVersion,
-)
+from storage.interface import Expired, HistoryEvent, RawEvent, RawPage, StorageError, TooLargeResourceVersion
 from storage.restore_detection import RestoreDetector
 from storage.versioner import LAST_POSITION, list_version, version
 
@@ -102,13 +95,7 @@ class MemoryBackend:
         return self.revision, {key: self._snapshot(key) for key in keys}
 
     async def range(
-        self,
-        prefix: str,
-        *,
-        start_after: str = "",
-        end_before: str = "",
-        limit: int = 0,
-        revision: int = 0,
+        self, prefix: str, *, start_after: str = "", end_before: str = "", limit: int = 0, revision: int = 0
     ) -> RawPage:
         await self._request()
         self.ranges += 1

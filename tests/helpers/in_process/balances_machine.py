@@ -38,11 +38,7 @@ def by_canonical_name(metrics: Mapping[str, str]) -> Usage:
     return {names.get(name, name): nanos for name, nanos in decode(metrics).items()}
 
 
-POOLS = st.lists(
-    st.tuples(st.sampled_from(MACHINES), st.integers(0, 3), st.integers(1, 9)),
-    min_size=1,
-    max_size=2,
-)
+POOLS = st.lists(st.tuples(st.sampled_from(MACHINES), st.integers(0, 3), st.integers(1, 9)), min_size=1, max_size=2)
 LIMITS = st.dictionaries(
     st.sampled_from(("cpus", "memory", "machines", "shoots", "disk.standard", "gpu")),
     st.sampled_from(("0", "3", "8", "20Gi", "100Gi")),
@@ -136,12 +132,7 @@ class BalancesMachine(RuleBasedStateMachine):
         nginx=st.booleans(),
     )
     def write_shoot(
-        self,
-        namespace: str,
-        name: str,
-        binding: str,
-        pools: list[tuple[str, int, int]],
-        nginx: bool,
+        self, namespace: str, name: str, binding: str, pools: list[tuple[str, int, int]], nginx: bool
     ) -> None:
         key = object_key("shoots", namespace, name)
         old = self.objects("shoots").get(key)

@@ -22,10 +22,7 @@ async def directly(write: Coroutine[Any, Any, T]) -> T:
 
 
 def context_of(
-    served: Mapping[str, Rest],
-    *,
-    clock: Callable[[], datetime] | None = None,
-    run_write: WriteRunner = directly,
+    served: Mapping[str, Rest], *, clock: Callable[[], datetime] | None = None, run_write: WriteRunner = directly
 ) -> ControllerContext:
     """Returns a context for controllers that write only through the registry."""
     stores = {plural: rest for plural, rest in served.items() if isinstance(rest, Store)}

@@ -103,22 +103,13 @@ async def http_server(
         mutations = Mutations(tasks)
         api = Api(API_GROUP, {plural: rig.store for plural, rig in rigs.items()}, {}, mutations, watches)
         state: list[HttpServer] = []
-        checks = {
-            "livez": {"ping": alive},
-            "readyz": {"ping": alive, "etcd": lambda: state[0].ready_fault},
-        }
+        checks = {"livez": {"ping": alive}, "readyz": {"ping": alive, "etcd": lambda: state[0].ready_fault}}
         health = Health(checks, faults.append)
         request_metrics = RequestMetrics(API_GROUP, health.paths, asyncio.get_running_loop().time)
-        pages = {
-            **discovery.pages(API_GROUP, health.paths),
-            "/metrics": metrics.page(CollectorRegistry(), list),
-        }
+        pages = {**discovery.pages(API_GROUP, health.paths), "/metrics": metrics.page(CollectorRegistry(), list)}
         filters = Filters(
             health=health,
-            authenticators=(
-                ClientCertificateAuthenticator(),
-                TokenFileAuthenticator(_hashed(USERS)),
-            ),
+            authenticators=(ClientCertificateAuthenticator(), TokenFileAuthenticator(_hashed(USERS))),
             authorizer=authorizer or AllowAuthenticated(),
             group=API_GROUP,
             request_metrics=request_metrics,

@@ -94,11 +94,7 @@ class InMemoryServer:
             await rest.create(USER, place[0], Decoded(dict(request)), WRITE)
         try:
             await rest.patch(
-                USER,
-                *place,
-                lambda stored: {**stored, "status": request["status"]},
-                WRITE,
-                subresource="approval",
+                USER, *place, lambda stored: {**stored, "status": request["status"]}, WRITE, subresource="approval"
             )
         except StatusError:
             if not exists:

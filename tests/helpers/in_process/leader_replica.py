@@ -31,11 +31,7 @@ class LeaderReplica:
     """The leading replica. It starts with a quota of 1000 CPUs, a binding to that quota, and the CloudProfile "aws"."""
 
     def __init__(
-        self,
-        backend: MemoryBackend,
-        one: Replica,
-        fencing_token: FencingToken,
-        namespaces: FakeNamespaces,
+        self, backend: MemoryBackend, one: Replica, fencing_token: FencingToken, namespaces: FakeNamespaces
     ) -> None:
         self.namespaces = namespaces
         self.backend = backend

@@ -27,10 +27,7 @@ class MemoryStorage:
     """The storage layer of one replica, which runs until the test ends. Several replicas may share a backend."""
 
     def __init__(
-        self,
-        backend: MemoryBackend | None = None,
-        *,
-        more_extracts: Mapping[str, Extract] | None = None,
+        self, backend: MemoryBackend | None = None, *, more_extracts: Mapping[str, Extract] | None = None
     ) -> None:
         self.backend = backend or MemoryBackend()
         self._link = Deaf(self.backend, after=None)

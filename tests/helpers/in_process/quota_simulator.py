@@ -199,11 +199,7 @@ class QuotaSimulator:
         while required_keys.missing:
             known.update((key, self.snapshot(key)) for key in required_keys.missing)
             required_keys = change.required_keys(known)
-        balances = Balances(
-            self.snapshots((*required_keys.keys, change.key)),
-            self._views,
-            self.dependencies,
-        )
+        balances = Balances(self.snapshots((*required_keys.keys, change.key)), self._views, self.dependencies)
         change.apply(balances, enter=not dry_run)
         transaction = balances.transaction()
         if transaction is None:
@@ -212,11 +208,7 @@ class QuotaSimulator:
         written = [write.key for write in transaction.writes]
         assert len(written) == len(set(written)), "a key is written twice"
         assert set(written) <= set(transaction.guards), "a written key is not guarded"
-        locked = {
-            *required_keys.exclusive,
-            *idle_spending_keys(required_keys.exclusive),
-            change.key,
-        }
+        locked = {*required_keys.exclusive, *idle_spending_keys(required_keys.exclusive), change.key}
         assert set(written) <= locked, "a key is written without a lock"
         for key, mod_revision in transaction.guards.items():
             assert self.snapshot(key).mod_revision == mod_revision

@@ -19,12 +19,7 @@ from apis.meta.types.selectors import FieldSelector, LabelSelector
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import ThreadOffload
-from quotaapi.apiserver.registry.request_options import (
-    DeleteOptions,
-    Transform,
-    WriteOptions,
-    Written,
-)
+from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
 from quotaapi.apiserver.registry.rest import ListQuery
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
@@ -162,22 +157,11 @@ class Rig:
 
     async def patch(self, name: str, transform: Transform, *, subresource: str = "", **options: Any) -> Written:
         return await self.store.patch(
-            USER,
-            self.namespace,
-            name,
-            transform,
-            WriteOptions(**options),
-            subresource=subresource,
+            USER, self.namespace, name, transform, WriteOptions(**options), subresource=subresource
         )
 
     async def apply(
-        self,
-        config: Object,
-        manager: str,
-        *,
-        name: str = "a",
-        subresource: str = "",
-        **options: Any,
+        self, config: Object, manager: str, *, name: str = "a", subresource: str = "", **options: Any
     ) -> Written:
         return await self.store.apply(
             USER,

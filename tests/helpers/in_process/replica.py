@@ -15,10 +15,7 @@ from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.errors import StatusError
-from apis.meta.storage.transaction import (
-    Committed,
-    TransactionConflict,
-)
+from apis.meta.storage.transaction import Committed, TransactionConflict
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.quotaserver.lookups import CacheReferenceIndex
@@ -96,10 +93,7 @@ async def replica(
             stack.reader, stack.transactor, namespaces or FakeNamespaces(), ViewCache(), ("team",)
         )
         dependencies = Dependencies(
-            CacheReferenceIndex(stack.reader),
-            resolver,
-            lambda: one.now,
-            lambda: f"uid-{next(ids)}",
+            CacheReferenceIndex(stack.reader), resolver, lambda: one.now, lambda: f"uid-{next(ids)}"
         )
         evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS, **of_evaluator)  # type: ignore[arg-type]
         one: Replica = Replica(stack, evaluator, resolver)

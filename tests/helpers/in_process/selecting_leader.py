@@ -4,10 +4,7 @@ import asyncio
 from collections.abc import Mapping
 from itertools import count
 
-from apis.garden.storage_keys import (
-    IDLE_SPENDING,
-    object_key,
-)
+from apis.garden.storage_keys import IDLE_SPENDING, object_key
 from apis.garden.v1beta1.quotas.quota import ready_condition
 from apis.meta.values import Object
 from quotaapi.controllers.quotas.namespace_selection import namespace_selection
@@ -45,10 +42,7 @@ class Platform:
         quota = a_quota(name=name, scope=scope, metrics=metrics, selects=labels, parent=parent)
         old = self.stored(name)
         uid = old["metadata"]["uid"] if old else f"quota-{next(self._uids)}"
-        quota["metadata"] |= {
-            "uid": uid,
-            "generation": old["metadata"]["generation"] + 1 if old else 1,
-        }
+        quota["metadata"] |= {"uid": uid, "generation": old["metadata"]["generation"] + 1 if old else 1}
         await self.one.put(quota)
 
     async def fill(self, *names: str, namespace: str = "garden-dev") -> list[bool]:

@@ -63,9 +63,7 @@ class StoredRegistry:
 
 
 @asynccontextmanager
-async def a_registry(
-    validate: Validate = _nothing,
-) -> AsyncIterator[tuple[Mapping[str, Rest], MemoryBackend]]:
+async def a_registry(validate: Validate = _nothing) -> AsyncIterator[tuple[Mapping[str, Rest], MemoryBackend]]:
     async with a_stored_registry(validate) as registry:
         yield registry.served, registry.backend
 

@@ -136,10 +136,7 @@ class World:
     def leader(self) -> ControllerContext:
         context = context_of(self.registry.served)
         return replace(
-            context,
-            backend=self.registry.backend,
-            evaluator=self.registry.evaluator,
-            fencing_token=lambda: self.token,
+            context, backend=self.registry.backend, evaluator=self.registry.evaluator, fencing_token=lambda: self.token
         )
 
 

@@ -128,11 +128,7 @@ class BatchTeam:
                 status: Object = {"phase": "Failed"}
             elif pod["status"]["phase"] == "Pending":
                 ready = {"type": "Ready", "status": "True"}
-                status = {
-                    "phase": "Running",
-                    "startTime": format_rfc3339(datetime.now(UTC)),
-                    "conditions": [ready],
-                }
+                status = {"phase": "Running", "startTime": format_rfc3339(datetime.now(UTC)), "conditions": [ready]}
             elif self.done & {metadata["name"], at(metadata, "labels", "job-name")}:
                 status = {"phase": "Succeeded"}
             else:

@@ -105,12 +105,7 @@ class RealCluster:
     def scheduling(self) -> Iterator[None]:
         """Runs kube-scheduler meanwhile."""
         config = self.kubeconfig("scheduler", self.users.client("system:kube-scheduler"))
-        flags = (
-            f"--kubeconfig={config}",
-            "--secure-port=0",
-            "--leader-elect=false",
-            _FEATURE_GATES,
-        )
+        flags = (f"--kubeconfig={config}", "--secure-port=0", "--leader-elect=false", _FEATURE_GATES)
         self._run("kube-scheduler", flags)
         try:
             yield
@@ -173,10 +168,7 @@ class RealCluster:
         name = name or program
         with (self._directory / f"{name}.log").open("ab") as log:
             self._processes[name] = subprocess.Popen(
-                [str(self._binaries / program), *arguments],
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
+                [str(self._binaries / program), *arguments], stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
 
     def _api_server(self, port: int) -> Sequence[str]:
@@ -224,11 +216,7 @@ def _account_keys(directory: Path) -> Pair:
     key = rsa.generate_private_key(public_exponent=65537, key_size=2048)
     pair = Pair(directory / "accounts.pub", directory / "accounts.key")
     pair.key.write_bytes(
-        key.private_bytes(
-            serialization.Encoding.PEM,
-            serialization.PrivateFormat.PKCS8,
-            serialization.NoEncryption(),
-        )
+        key.private_bytes(serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
     )
     pair.cert.write_bytes(
         key.public_key().public_bytes(serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo)

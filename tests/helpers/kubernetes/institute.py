@@ -85,13 +85,7 @@ def _add_team(cluster: RealCluster) -> None:
     """Adds a team with eight GPUs, which are not enforced: the Meter only warns, and no meter runs."""
     cluster.apply(
         a_meter(action="Warn", labels=["owner"]),
-        a_quota(
-            name="ml",
-            namespace="platform",
-            scope="shared",
-            metrics={GPU: "8"},
-            selects={"team": "ml"},
-        ),
+        a_quota(name="ml", namespace="platform", scope="shared", metrics={GPU: "8"}, selects={"team": "ml"}),
     )
     cluster.kubectl("wait", "--for=condition=Ready", "quotas.garden.sapcloud.io/ml", "-n", "platform")
 
@@ -145,8 +139,7 @@ def _history(now: datetime) -> Iterator[StoryRequest]:
     yield create(2, longer)
     yield story_requests.decide(ago(1), "admin", longer, "Grant", "Good luck.")
     yield create(
-        1,
-        story_requests.request("climate", "more-gpus", "research/lab", "A finer grid.", metrics={"gpu": "4"}),
+        1, story_requests.request("climate", "more-gpus", "research/lab", "A finer grid.", metrics={"gpu": "4"})
     )
 
 
@@ -184,11 +177,7 @@ def _rights() -> Iterator[Object]:
     sam = {"apiGroup": RBAC, "kind": "User", "name": "sam"}
     for role, rule, namespace in (
         ("namespaces", {"verbs": ["list"], "resources": ["namespaces"]}, ""),
-        (
-            "account",
-            {"verbs": ["get"], "resources": ["secrets"], "resourceNames": ["aws-account"]},
-            "research",
-        ),
+        ("account", {"verbs": ["get"], "resources": ["secrets"], "resourceNames": ["aws-account"]}, "research"),
     ):
         yield rbac("ClusterRole", role, rules=[{"apiGroups": [""], **rule}])
         yield bind(role, sam, namespace)
@@ -203,11 +192,7 @@ def _rights() -> Iterator[Object]:
         },
     ]
     yield rbac("ClusterRole", "divide-ml", rules=rules)
-    yield bind(
-        "divide-ml",
-        {"kind": "ServiceAccount", "name": "hanna", "namespace": "ml-leads"},
-        "platform",
-    )
+    yield bind("divide-ml", {"kind": "ServiceAccount", "name": "hanna", "namespace": "ml-leads"}, "platform")
     for name, role, namespace in (
         ("eve", "edit", "students"),
         ("lou", "quotaapi:operator", "research"),

@@ -5,9 +5,7 @@ from pathlib import Path
 
 from apis.meta.encoding.codec import encode_yaml
 from tests.helpers.kubernetes.cluster import Object, RealCluster
-from tests.helpers.objects.builders import (
-    an_object,
-)
+from tests.helpers.objects.builders import an_object
 
 RBAC = "rbac.authorization.k8s.io"
 DEFINITIONS = "customresourcedefinitions.apiextensions.k8s.io"
@@ -48,10 +46,8 @@ def allow_everywhere(cluster: RealCluster, name: str, verb: str, resource: str) 
 def wait_allowed(cluster: RealCluster, who: Path, verb: str, resource: str, *more: str) -> None:
     """Wait until the authorizer has seen the binding. An earlier request would be denied, and the denial is cached."""
     cluster.wait(
-        lambda: cluster.kubectl(
-            "auth", "can-i", verb, resource, *more, config=who, check=False
-        ).returncode == 0
-    )  # fmt: skip
+        lambda: cluster.kubectl("auth", "can-i", verb, resource, *more, config=who, check=False).returncode == 0
+    )
 
 
 def refusal(done: subprocess.CompletedProcess[bytes]) -> str:

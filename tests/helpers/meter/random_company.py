@@ -169,11 +169,7 @@ class RandomCompany:
         scope = self._chance.choice(("shared", "project"))
         selects = {"team": self._chance.choice(LABELS["team"])}
         child = a_quota(
-            name=name,
-            namespace=CHILD_NAMESPACE,
-            scope=scope,
-            selects=selects,
-            parent=f"{QUOTA_NAMESPACE}/{parent}",
+            name=name, namespace=CHILD_NAMESPACE, scope=scope, selects=selects, parent=f"{QUOTA_NAMESPACE}/{parent}"
         )
         return self._budgeted(child)
 

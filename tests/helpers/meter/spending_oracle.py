@@ -251,10 +251,7 @@ def _items_of(workload: Object, cluster: Cluster) -> Iterator[tuple[Item, Fracti
         machines = Fraction(spec["cloud"]["aws"]["workers"][0]["autoScalerMax"])
         machine, volume = _offers(cluster.profile)
         yield Item(name, "machines", "small", number(machine["pricePerHour"])), machines
-        yield (
-            Item(name, f"storage.{volume['class']}", "gp2", number(volume["pricePerGiHour"])),
-            10 * machines,
-        )
+        yield (Item(name, f"storage.{volume['class']}", "gp2", number(volume["pricePerGiHour"])), 10 * machines)
         return
     unpaid = dict(workload["status"].get("running", {}))
     for price in cluster.pod_prices:

@@ -82,10 +82,7 @@ class Prometheus:
         return self
 
     def __exit__(
-        self,
-        _type: type[BaseException] | None,
-        _error: BaseException | None,
-        _traceback: TracebackType | None,
+        self, _type: type[BaseException] | None, _error: BaseException | None, _traceback: TracebackType | None
     ) -> None:
         if self._process is not None:
             self._process.kill()

@@ -27,11 +27,7 @@ def sign_as_version_1(request: Path, certificate: Path, *arguments: str | Path) 
 
     `arguments` name the signing key, and can set other options. Relative paths start at the request's folder.
     """
-    openssl(
-        *_version_1_command(),
-        *("-in", request, "-out", certificate, *arguments),
-        directory=request.parent,
-    )
+    openssl(*_version_1_command(), *("-in", request, "-out", certificate, *arguments), directory=request.parent)
     assert x509.load_pem_x509_certificate(certificate.read_bytes()).version is x509.Version.v1
 
 

@@ -16,10 +16,16 @@ from tests.helpers.network.openssl import openssl, sign_as_version_1
 
 SERVICE_NAMES = ("localhost", "quotaapi.quotaapi.svc")
 _SIGNS_CERTIFICATES = x509.KeyUsage(
-    digital_signature=True, key_cert_sign=True, crl_sign=False, content_commitment=False,
-    key_encipherment=False, data_encipherment=False, key_agreement=False, encipher_only=False,
+    digital_signature=True,
+    key_cert_sign=True,
+    crl_sign=False,
+    content_commitment=False,
+    key_encipherment=False,
+    data_encipherment=False,
+    key_agreement=False,
+    encipher_only=False,
     decipher_only=False,
-)  # fmt: skip
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,9 +120,7 @@ class Authority:
 
 def _pem(key: ec.EllipticCurvePrivateKey) -> bytes:
     return key.private_bytes(
-        serialization.Encoding.PEM,
-        serialization.PrivateFormat.PKCS8,
-        serialization.NoEncryption(),
+        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
 
 
@@ -126,10 +130,7 @@ def _subject(common: str, organizations: tuple[str, ...]) -> x509.Name:
 
 
 def _builder(
-    subject: x509.Name,
-    issuer: x509.Name,
-    key: ec.EllipticCurvePublicKey,
-    valid: timedelta = timedelta(days=1),
+    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePublicKey, valid: timedelta = timedelta(days=1)
 ) -> x509.CertificateBuilder:
     now = datetime.now(UTC)
     return (

@@ -27,10 +27,7 @@ def a_rule(**fields: Any) -> Object:
 
 
 def a_policy(name: str = "policy", expression: str = "false", **fields: Any) -> Object:
-    spec = {
-        "matchConstraints": {"resourceRules": [a_rule()]},
-        "validations": [{"expression": expression}],
-    }
+    spec = {"matchConstraints": {"resourceRules": [a_rule()]}, "validations": [{"expression": expression}]}
     return _configuration("ValidatingAdmissionPolicy", name, spec=spec | fields)
 
 

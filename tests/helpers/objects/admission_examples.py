@@ -87,10 +87,7 @@ def a_worker(name: str = "cpu-worker", **fields: Any) -> Object:
 
 
 def shoot_with(
-    *workers: Object,
-    provider: str = "aws",
-    nginx: bool = False,
-    annotations: Mapping[str, str] | None = None,
+    *workers: Object, provider: str = "aws", nginx: bool = False, annotations: Mapping[str, str] | None = None
 ) -> Object:
     """Returns the Shoot `demo` as admission plugins see it, with the given worker groups on `provider`."""
     shoot = builders.a_shoot("demo", namespace=NAMESPACE, profile=provider)
@@ -118,12 +115,7 @@ def a_quota(name: str, *, days: int | None = None) -> Object:
     spec: Object = {"scope": "secret", "metrics": {}}
     if days is not None:
         spec["clusterLifetimeDays"] = days
-    return {
-        "apiVersion": GROUP,
-        "kind": "Quota",
-        "metadata": {"name": name, "namespace": "garden-trial"},
-        "spec": spec,
-    }
+    return {"apiVersion": GROUP, "kind": "Quota", "metadata": {"name": name, "namespace": "garden-trial"}, "spec": spec}
 
 
 def a_binding(kind: str = "SecretBinding", *, secret: str = "core", quotas: Sequence[str] = ()) -> Object:

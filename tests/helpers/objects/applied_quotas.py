@@ -9,12 +9,7 @@ from apis.meta.values import Object
 
 
 def applied(
-    name: str,
-    bindings: Sequence[str] = ("trial",),
-    *,
-    scope: str = "project",
-    days: int | None = None,
-    **amounts: str,
+    name: str, bindings: Sequence[str] = ("trial",), *, scope: str = "project", days: int | None = None, **amounts: str
 ) -> RawAppliedQuota:
     """Returns an AppliedQuota. Its amounts are given as "USED/LIMIT"."""
     status: Object = {

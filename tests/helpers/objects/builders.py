@@ -111,10 +111,7 @@ def a_binding(
 
 
 def a_profile(
-    *,
-    name: str = "aws",
-    machines: Mapping[str, Mapping[str, str]] = MACHINES,
-    volumes: Mapping[str, str] = VOLUMES,
+    *, name: str = "aws", machines: Mapping[str, Mapping[str, str]] = MACHINES, volumes: Mapping[str, str] = VOLUMES
 ) -> Object:
     constraints = {
         "machineTypes": [{"name": machine, **facts} for machine, facts in machines.items()],
@@ -176,10 +173,7 @@ def a_shoot(
             "profile": profile,
             "region": "eu-west-1",
             "secretBindingRef": {"kind": binding_kind, "name": binding},
-            "aws": {
-                "workers": list(workers),
-                "zones": ["eu-west-1a"],
-            },
+            "aws": {"workers": list(workers), "zones": ["eu-west-1a"]},
         },
         "kubernetes": {"version": "1.14.0"},
     }
@@ -207,12 +201,7 @@ def restored(obj: Object, namespace: str) -> Object:
 
 
 def a_correction(name: str, namespace: str, date: str, metrics: Mapping[str, str]) -> Object:
-    spec = {
-        "namespace": namespace,
-        "date": date,
-        "metrics": dict(metrics),
-        "reason": "Wrong price.",
-    }
+    spec = {"namespace": namespace, "date": date, "metrics": dict(metrics), "reason": "Wrong price."}
     return an_object("Correction", name=name, spec=spec)
 
 

@@ -48,10 +48,7 @@ def webhook(namespace: str, policy: str = "Fail", group: str = "", **fields: obj
 
 
 def workload(namespace: str, **pod: object) -> Object:
-    return {
-        "metadata": {"namespace": namespace, "name": "agent"},
-        "spec": {"replicas": 1, "template": {"spec": pod}},
-    }
+    return {"metadata": {"namespace": namespace, "name": "agent"}, "spec": {"replicas": 1, "template": {"spec": pod}}}
 
 
 def using_etcd(url: str) -> Object:
@@ -93,11 +90,7 @@ def clients(**peer: object) -> Object:
 
 def job(component: str, outcome: str, reason: str = "BackoffLimitExceeded", day: int = 1) -> Object:
     metadata = {"name": f"job-{day}", "creationTimestamp": f"2026-01-0{day}T00:00:00Z"}
-    return {
-        "metadata": metadata,
-        "spec": {"template": pod(component)},
-        **status(outcome, "True", reason),
-    }
+    return {"metadata": metadata, "spec": {"template": pod(component)}, **status(outcome, "True", reason)}
 
 
 def claims(phase: str, *names: str) -> Object:
@@ -124,10 +117,7 @@ def problems(change: Object) -> list[Finding]:
 
 
 def run_doctor(found: object, *flags: str) -> int:
-    with (
-        patch.object(KubeClient, "connect"),
-        patch.object(command, "read_state", side_effect=[found]),
-    ):
+    with patch.object(KubeClient, "connect"), patch.object(command, "read_state", side_effect=[found]):
         return main(["doctor", *flags])
 
 
@@ -137,10 +127,7 @@ BACKUP_JOB = workload("quotaapi", volumes=[{"persistentVolumeClaim": {"claimName
 WORKLOADS: Object = {
     SERVERS: workload("quotaapi"),
     METER: workload("quotaapi"),
-    ETCD: {
-        "metadata": {"annotations": {"quota.garden.sapcloud.io/members": "3"}},
-        "spec": {"replicas": 3},
-    },
+    ETCD: {"metadata": {"annotations": {"quota.garden.sapcloud.io/members": "3"}}, "spec": {"replicas": 3}},
     BACKUP: {
         "spec": {"jobTemplate": BACKUP_JOB, "schedule": "17 */6 * * *"},
         "status": {"lastSuccessfulTime": "2026-01-01T00:00:00Z"},

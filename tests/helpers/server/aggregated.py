@@ -58,13 +58,7 @@ def kubeconfig(directory: Path, cluster: Reachable, authority: Authority) -> Pat
                 "apiVersion": "v1",
                 "kind": "Config",
                 "clusters": [
-                    {
-                        "name": "c",
-                        "cluster": {
-                            "server": cluster.url,
-                            "certificate-authority": str(authority.path),
-                        },
-                    }
+                    {"name": "c", "cluster": {"server": cluster.url, "certificate-authority": str(authority.path)}}
                 ],
                 "users": [{"name": "u", "user": {"token": TOKEN}}],
                 "contexts": [{"name": "x", "context": {"cluster": "c", "user": "u"}}],
@@ -133,10 +127,7 @@ class BehindCluster(ServerProcess):
 
     async def text(self, path: str) -> str:
         connector = aiohttp.TCPConnector(ssl=self.tls())
-        async with (
-            aiohttp.ClientSession(self.url, connector=connector) as session,
-            session.get(path) as answer,
-        ):
+        async with aiohttp.ClientSession(self.url, connector=connector) as session, session.get(path) as answer:
             return await answer.text()
 
     def logged(self, *facts: object) -> list[str]:

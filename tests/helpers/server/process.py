@@ -73,10 +73,7 @@ class ServerProcess:
         return self
 
     def __exit__(
-        self,
-        _type: type[BaseException] | None,
-        _error: BaseException | None,
-        _traceback: TracebackType | None,
+        self, _type: type[BaseException] | None, _error: BaseException | None, _traceback: TracebackType | None
     ) -> None:
         self.stop()
 
@@ -197,12 +194,7 @@ class ServerProcess:
             session.verify = str(self.data_dir / "ca.crt")
             session.cert = (str(self.data_dir / "admin.crt"), str(self.data_dir / "admin.key"))
             return session.request(
-                method,
-                self.url + where,
-                json=body,
-                data=data,
-                headers=dict(headers or {}),
-                timeout=60,
+                method, self.url + where, json=body, data=data, headers=dict(headers or {}), timeout=60
             )
 
 

@@ -28,11 +28,7 @@ _TIMEOUT_SECONDS = 120.0
 
 # Each command has its own fork server, because importing a module also registers its Prometheus metrics.
 _IMPORTS = {
-    "serve": (
-        "quotaapi.cli.serve.command",
-        "quotaapi.kube.api_client",
-        "admission.meter_pricing.program",
-    ),
+    "serve": ("quotaapi.cli.serve.command", "quotaapi.kube.api_client", "admission.meter_pricing.program"),
     "meter": ("quotaapi.cli.meter.command",),
     "join": ("quotaapi.cli.join.command",),
     "ui": ("quotaapi.cli.ui_server",),
@@ -135,12 +131,7 @@ class Launcher:
             if server := self._fork_server(arguments):
                 return server.start(arguments[1:], environment, (to_read.fileno(), stdout, stderr))
             return subprocess.Popen(
-                [sys.executable, *arguments],
-                cwd=_ROOT,
-                env=environment,
-                stdin=to_read,
-                stdout=stdout,
-                stderr=stderr,
+                [sys.executable, *arguments], cwd=_ROOT, env=environment, stdin=to_read, stdout=stdout, stderr=stderr
             )
 
     def _fork_server(self, arguments: Sequence[str]) -> _ForkServer | None:

@@ -44,12 +44,7 @@ class SetClock:
         return "-m", __name__, str(self._path), str(ahead_seconds)
 
     def server(
-        self,
-        data_dir: Path,
-        etcd_url: str,
-        *,
-        ahead_seconds: int = 0,
-        arguments: Sequence[str] = (),
+        self, data_dir: Path, etcd_url: str, *, ahead_seconds: int = 0, arguments: Sequence[str] = ()
     ) -> ServerProcess:
         program = self.program(ahead_seconds)
         return ServerProcess(data_dir, etcd_servers=etcd_url, arguments=arguments, program=program)

@@ -135,10 +135,7 @@ class Browser:
 
     def shows(self, selector: str, *facts: object) -> None:
         """Waits until one of the selected elements mentions all the facts."""
-        self.until(
-            lambda: any(mentions(text, *facts) for text in self.texts(selector)),
-            f"{selector} with {facts}",
-        )
+        self.until(lambda: any(mentions(text, *facts) for text in self.texts(selector)), f"{selector} with {facts}")
 
     def is_live(self) -> None:
         self.sees("Live", "#connection")

@@ -5,14 +5,7 @@ from uuid import uuid4
 import pytest
 
 from tests.helpers.clients.api import Object
-from tests.helpers.objects.builders import (
-    a_binding,
-    a_claim,
-    a_quota,
-    a_request,
-    a_shoot,
-    a_worker,
-)
+from tests.helpers.objects.builders import a_binding, a_claim, a_quota, a_request, a_shoot, a_worker
 from tests.helpers.ui.installation import ADMIN, Installation
 from tests.helpers.ui.reader import Reader
 
@@ -32,13 +25,7 @@ def a_namespace(site: Installation, home: str) -> str:
     total["spec"]["contact"] = "the help desk"
     site.have(
         total,
-        a_quota(
-            name="share",
-            namespace=home,
-            scope="project",
-            metrics={"cpu": "20", "gpu": "4"},
-            days=28,
-        ),
+        a_quota(name="share", namespace=home, scope="project", metrics={"cpu": "20", "gpu": "4"}, days=28),
         a_binding(namespace=name, quotas=["share", "total"], quota_namespace=home),
         a_shoot(namespace=name, workers=[a_worker(maximum=4)]),
     )
@@ -72,13 +59,7 @@ def team(site: Installation, home: str) -> str:
     name = f"t{home}"
     site.cluster.add_namespace(name, labels={"team": name})
     site.have(
-        a_quota(
-            name="each",
-            namespace=home,
-            scope="project",
-            metrics={"pods": "5"},
-            selects={"team": name},
-        ),
+        a_quota(name="each", namespace=home, scope="project", metrics={"pods": "5"}, selects={"team": name}),
         a_claim("web", {"pods": "3"}, namespace=name, binding=None),
     )
     return name

@@ -63,19 +63,13 @@ def _allowed(spec: Object) -> bool:
     if spec["user"] == ADMIN or asked is None:
         return True
     if spec["user"] == OPERATOR:
-        return asked["resource"] != "namespaces" and (asked["resource"], asked["verb"]) != (
-            "secrets",
-            "list",
-        )
+        return asked["resource"] != "namespaces" and (asked["resource"], asked["verb"]) != ("secrets", "list")
     role, _, namespace = spec["user"].partition("@")
     if role == "approver":  # an operator in one namespace, and an approver in all
         return bool(asked.get("namespace") == namespace or asked["resource"] == "quotarequests")
     if role == "operator" and asked.get("namespace") == namespace:
         return bool(asked.get("group") == GROUP)
-    held = [
-        "cloudprofile-reader",
-        *(["view", role] if asked.get("namespace") == namespace else []),
-    ]
+    held = ["cloudprofile-reader", *(["view", role] if asked.get("namespace") == namespace else [])]
     resource = "/".join(filter(None, (asked["resource"], asked.get("subresource"))))
     rules = (rule for name in held for rule in RULES[f"quotaapi:{name}"])
     return any(resource in rule["resources"] and asked["verb"] in rule["verbs"] for rule in rules)

@@ -55,14 +55,7 @@ def fill(site: Installation, pods: int) -> None:
             text = value.replace(name, copy).replace('"uid":"', f'"uid":"{copy}')
             text = text.replace('"p":"000"', f'"p":"{len(puts):03}"', 1)
             if copy != name:
-                puts.append(
-                    {
-                        "request_put": {
-                            "key": _base64(key.replace(name, copy)),
-                            "value": _base64(text),
-                        }
-                    }
-                )
+                puts.append({"request_put": {"key": _base64(key.replace(name, copy)), "value": _base64(text)}})
         fetch("POST", f"{etcd}/txn", json={"success": puts}).raise_for_status()
     name = f"pod-{pods // _PER_WORKLOAD - 1:04}-{_PER_WORKLOAD - 1}"
     last = f"namespaces/platform/quotas/team/usage?groupBy=object&objectFieldSelector=metadata.name={name}"

@@ -115,15 +115,9 @@ class Reader:
         for element in self.page.iter():
             if element.tag == "input" and element.get("aria-label") == name:
                 return element
-            if element.tag == "label" and name in (
-                text_of(element),
-                *(child.get("title") for child in element),
-            ):
+            if element.tag == "label" and name in (text_of(element), *(child.get("title") for child in element)):
                 return self._by_id(element.attrib["for"])
-            if element.tag in ("a", "button") and name in (
-                text_of(element),
-                element.get("aria-label"),
-            ):
+            if element.tag in ("a", "button") and name in (text_of(element), element.get("aria-label")):
                 return element
         raise AssertionError(f"no control {name!r} at {self.url}:\n{self.text()}")
 

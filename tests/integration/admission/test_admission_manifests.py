@@ -16,10 +16,7 @@ def test_a_server_does_not_start_without_its_folder(tmp_path) -> None:
     arguments = ["--admission-manifests-dir", str(tmp_path / "absent")]
     refusal = r"cannot serve: --admission-manifests-dir \S+/absent: .*No such file"
 
-    with (
-        pytest.raises(AssertionError, match=refusal),
-        ServerProcess(tmp_path / "data", arguments=arguments),
-    ):
+    with pytest.raises(AssertionError, match=refusal), ServerProcess(tmp_path / "data", arguments=arguments):
         pass
 
 

@@ -22,9 +22,7 @@ REFUSAL = 'must have a "confirmation.garden.sapcloud.io/deletion" annotation to 
 @pytest.fixture
 def server(tmp_path: Path, own_etcd_url: str) -> Iterator[ServerProcess]:
     with ServerProcess(
-        tmp_path / "data",
-        etcd_servers=own_etcd_url,
-        arguments=("--require-deletion-confirmation",),
+        tmp_path / "data", etcd_servers=own_etcd_url, arguments=("--require-deletion-confirmation",)
     ) as process:
         yield process
 

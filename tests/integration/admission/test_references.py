@@ -17,9 +17,7 @@ ROUNDS = 6
 
 async def have_quota_and_binding(api: Api) -> None:
     await api.have(
-        a_profile(),
-        a_quota(name="quota", metrics={"shoots": "1000"}),
-        a_binding(name="binding", quotas=["quota"]),
+        a_profile(), a_quota(name="quota", metrics={"shoots": "1000"}), a_binding(name="binding", quotas=["quota"])
     )
 
 
@@ -133,17 +131,12 @@ async def _repeat(work: Callable[[int], Awaitable[list[Answer]]], number: int) -
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("verified")
-async def test_nothing_dangles_while_clients_create_and_delete_against_a_bindings_deletion(
-    api: Api,
-) -> None:
+async def test_nothing_dangles_while_clients_create_and_delete_against_a_bindings_deletion(api: Api) -> None:
     await have_quota_and_binding(api)
 
     async def shoots(number: int) -> list[Answer]:
         name = f"shoot-{number}"
-        return [
-            await api.create(a_shoot(name=name)),
-            await api.delete("Shoot", "garden-dev", name),
-        ]
+        return [await api.create(a_shoot(name=name)), await api.delete("Shoot", "garden-dev", name)]
 
     async def binding(_number: int) -> list[Answer]:
         return [
@@ -160,9 +153,7 @@ async def test_nothing_dangles_while_clients_create_and_delete_against_a_binding
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("verified")
-async def test_nothing_dangles_while_clients_bind_and_unbind_against_a_quotas_deletion(
-    api: Api,
-) -> None:
+async def test_nothing_dangles_while_clients_bind_and_unbind_against_a_quotas_deletion(api: Api) -> None:
     await have_quota_and_binding(api)
     assert (await api.delete("CrossSecretBinding", "garden-dev", "binding")).status == 200
 
@@ -195,10 +186,7 @@ async def test_charges_follow_a_binding_whose_quotas_change_under_load(api: Api)
 
     async def shoots(number: int) -> list[Answer]:
         name = f"shoot-{number}"
-        return [
-            await api.create(a_shoot(name=name)),
-            await api.delete("Shoot", "garden-dev", name),
-        ]
+        return [await api.create(a_shoot(name=name)), await api.delete("Shoot", "garden-dev", name)]
 
     async def change(number: int) -> list[Answer]:
         names = (("quota",), ("other",), ("quota", "other"), ())[number % 4]

@@ -13,15 +13,7 @@ from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.values import Object
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.inspection import assert_exact
-from tests.helpers.fakes.webhooks import (
-    WAIT_SECONDS,
-    WebhookServer,
-    allow,
-    configuration,
-    deny,
-    mutate,
-    rule,
-)
+from tests.helpers.fakes.webhooks import WAIT_SECONDS, WebhookServer, allow, configuration, deny, mutate, rule
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker, an_object
 from tests.helpers.server.admission_folder import AdmissionFolder, wait_for_metric
 from tests.helpers.server.process import ServerProcess
@@ -44,11 +36,7 @@ def server(module_etcd_url, folder, tmp_path_factory) -> Iterator[ServerProcess]
     tokens = directory / "tokens.csv"
     tokens.touch(0o600)
     tokens.write_text("secret,developer,developer\n")
-    options = (
-        f"--token-auth-file={tokens}",
-        f"--max-mutating-requests-inflight={IN_FLIGHT}",
-        *folder.arguments,
-    )
+    options = (f"--token-auth-file={tokens}", f"--max-mutating-requests-inflight={IN_FLIGHT}", *folder.arguments)
     with ServerProcess(directory / "data", etcd_servers=module_etcd_url, arguments=options) as process:
         yield process
 
@@ -124,9 +112,7 @@ async def test_even_a_reinvoked_webhook_cannot_change_what_the_server_sets(user_
 
 async def test_a_webhook_may_complete_an_invalid_shoot_and_owns_no_fields(api, hooks, configure) -> None:
     patch = mutate(
-        add(f"{WORKER}/name", "a"),
-        add("/spec/cloud/aws/workers/1/name", "b"),
-        add("/metadata/labels", {"team": "x"}),
+        add(f"{WORKER}/name", "a"), add("/spec/cloud/aws/workers/1/name", "b"), add("/metadata/labels", {"team": "x"})
     )
     configure("Mutating", hooks.webhook("a.example.com", patch))
     workers = [a_worker() for _ in range(3)]
@@ -161,17 +147,10 @@ async def test_warnings_arrive_with_a_refusal_and_with_a_long_collection(api, se
     configure(
         "Validating",
         hooks.webhook("warns.example.com", allow(warnings=["careful"])),
-        hooks.webhook(
-            "denies.example.com",
-            deny("no", code=403),
-            rules=[rule("shoots", operations=("CREATE",))],
-        ),
+        hooks.webhook("denies.example.com", deny("no", code=403), rules=[rule("shoots", operations=("CREATE",))]),
     )
 
-    responses = [
-        server.request("POST", SHOOTS, a_shoot(name="b")),
-        server.request("DELETE", SHOOTS),
-    ]
+    responses = [server.request("POST", SHOOTS, a_shoot(name="b")), server.request("DELETE", SHOOTS)]
 
     assert [response.status_code for response in responses] == [403, 200]
     assert {response.headers["Warning"] for response in responses} == {'299 - "careful"'}

@@ -28,11 +28,7 @@ def at(hours: int) -> str:
 
 
 async def test_a_spent_budget_is_announced_once_and_only_its_sponsor_can_postpone_the_end(
-    tmp_path: Path,
-    authorities: Authorities,
-    the_cluster: Cluster,
-    cluster_kubeconfig: Path,
-    etcd_url: str,
+    tmp_path: Path, authorities: Authorities, the_cluster: Cluster, cluster_kubeconfig: Path, etcd_url: str
 ) -> None:
     clock = SetClock(tmp_path / "now", START)
     server = BehindCluster(

@@ -37,11 +37,7 @@ def client_ca_file(tmp_path: Path, authorities: Authorities) -> Path:
 
 @pytest.fixture
 def server(
-    tmp_path: Path,
-    cluster: Cluster,
-    authorities: Authorities,
-    etcd_url: str,
-    client_ca_file: Path,
+    tmp_path: Path, cluster: Cluster, authorities: Authorities, etcd_url: str, client_ca_file: Path
 ) -> Iterator[BehindCluster]:
     with BehindCluster(
         tmp_path / "data",

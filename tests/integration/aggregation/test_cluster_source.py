@@ -6,12 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
-from admission.policy.registration.configuration_source import (
-    API_VERSION,
-    PLURALS,
-    POLICIES,
-    ParamKind,
-)
+from admission.policy.registration.configuration_source import API_VERSION, PLURALS, POLICIES, ParamKind
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.errors import StatusError
 from quotaapi.apiserver.admission_sources import cluster_params

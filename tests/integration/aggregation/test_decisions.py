@@ -83,11 +83,7 @@ async def test_a_cluster_that_cannot_answer_is_a_503(server, cluster, user, quot
 
     causes = [cause["reason"] for cause in body["details"].pop("causes", ())]
     assert causes == (["CredentialRefused"] if status == 401 else [])
-    assert (code, body["reason"], body["details"]) == (
-        503,
-        "ServiceUnavailable",
-        {"retryAfterSeconds": 1},
-    )
+    assert (code, body["reason"], body["details"]) == (503, "ServiceUnavailable", {"retryAfterSeconds": 1})
 
 
 async def test_a_token_that_nobody_can_review_is_a_503(server, cluster, quotas) -> None:
@@ -131,11 +127,7 @@ async def test_without_the_cluster_what_is_known_holds_and_the_rest_is_refused(
 
 async def test_a_write_is_logged_with_its_user_and_audit_id(server, cluster, user, quotas, namespace) -> None:
     await server.ask(
-        quotas,
-        pair=user,
-        method="POST",
-        body=a_quota(namespace=namespace),
-        headers={"Audit-Id": f"id-of-{namespace}"},
+        quotas, pair=user, method="POST", body=a_quota(namespace=namespace), headers={"Audit-Id": f"id-of-{namespace}"}
     )
 
     line = next(line for line in server.log().splitlines() if f"id-of-{namespace}" in line)

@@ -30,21 +30,12 @@ def etcd_url(tmp_path: Path, the_cluster: Cluster) -> Iterator[str]:
 
 @pytest.fixture
 def replicas(
-    tmp_path: Path,
-    authorities: Authorities,
-    the_cluster: Cluster,
-    cluster_kubeconfig: Path,
-    etcd_url: str,
+    tmp_path: Path, authorities: Authorities, the_cluster: Cluster, cluster_kubeconfig: Path, etcd_url: str
 ) -> Iterator[tuple[BehindCluster, BehindCluster]]:
     """The first one leads."""
     the_cluster.calm()
     one, two = (
-        BehindCluster(
-            tmp_path / name,
-            authorities=authorities,
-            kubeconfig=cluster_kubeconfig,
-            etcd_servers=etcd_url,
-        )
+        BehindCluster(tmp_path / name, authorities=authorities, kubeconfig=cluster_kubeconfig, etcd_servers=etcd_url)
         for name in ("one", "two")
     )
     with one, two:
@@ -138,10 +129,7 @@ async def test_a_claim_causes_events_for_the_quota_owner_and_for_its_own_namespa
         }
 
     with BehindCluster(
-        tmp_path / "one",
-        authorities=authorities,
-        kubeconfig=cluster_kubeconfig,
-        etcd_servers=etcd_url,
+        tmp_path / "one", authorities=authorities, kubeconfig=cluster_kubeconfig, etcd_servers=etcd_url
     ) as server:
         for obj in (*quotas, a_claim(metrics={seats: "4"}, namespace="ci", binding=None)):
             status, answer = await server.ask(path_of(obj), pair=admin, method="POST", body=obj)

@@ -205,8 +205,7 @@ async def test_a_token_that_the_cluster_refuses_is_a_401(server, quotas) -> None
 
 
 @pytest.mark.parametrize(
-    "name",
-    ["Impersonate-User", "impersonate-group", "Impersonate-Uid", "IMPERSONATE-EXTRA-scopes"],
+    "name", ["Impersonate-User", "impersonate-group", "Impersonate-Uid", "IMPERSONATE-EXTRA-scopes"]
 )
 async def test_direct_impersonation_is_refused(server, quotas, authorities, name) -> None:
     admin = authorities.users.client("admin", "system:masters")

@@ -40,10 +40,7 @@ async def test_only_users_who_may_update_the_quota_can_exceed_its_lifetime(
     for plural, obj in (
         ("cloudprofiles", a_profile(name=f"of-{namespace}")),
         ("quotas", a_quota(namespace=namespace, days=14)),
-        (
-            "crosssecretbindings",
-            a_binding(namespace=namespace, quotas=["quota"], quota_namespace=namespace),
-        ),
+        ("crosssecretbindings", a_binding(namespace=namespace, quotas=["quota"], quota_namespace=namespace)),
         ("shoots", a_shoot(namespace=namespace, profile=f"of-{namespace}")),
     ):
         scope = f"namespaces/{namespace}/" if "namespace" in obj["metadata"] else ""

@@ -338,9 +338,8 @@ class TestOwnCertificate:
         trusted = authorities.serving if signed else authorities.strangers
         with listening(pair) as port:
             done = run(
-                config, "register", "--external-name", "127.0.0.1", "--port", str(port),
-                "--ca-file", str(trusted.path),
-            )  # fmt: skip
+                config, "register", "--external-name", "127.0.0.1", "--port", str(port), "--ca-file", str(trusted.path)
+            )
 
         assert done.returncode == (1 if facts else 0), done.stderr
         assert all(mentions(done.stderr, fact) for fact in facts)
@@ -350,9 +349,15 @@ class TestOwnCertificate:
         port = reserved_port()
 
         done = run(
-            config, "register", "--external-name", "127.0.0.1", "--port", str(port),
-            "--ca-file", str(authorities.serving.path),
-        )  # fmt: skip
+            config,
+            "register",
+            "--external-name",
+            "127.0.0.1",
+            "--port",
+            str(port),
+            "--ca-file",
+            str(authorities.serving.path),
+        )
 
         assert done.returncode == 0, done.stderr
         assert mentions(done.stdout, f"127.0.0.1:{port}", "respond", "quotaapi.quotaapi.svc")

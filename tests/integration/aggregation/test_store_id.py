@@ -29,11 +29,7 @@ def etcd(tmp_path: Path) -> Iterator[EtcdProcess]:
 
 @pytest.fixture
 async def server(
-    etcd: EtcdProcess,
-    the_cluster: Cluster,
-    authorities: Authorities,
-    cluster_kubeconfig: Path,
-    tmp_path: Path,
+    etcd: EtcdProcess, the_cluster: Cluster, authorities: Authorities, cluster_kubeconfig: Path, tmp_path: Path
 ) -> AsyncIterator[BehindCluster]:
     """A server with one object, whose store the cluster remembers."""
     the_cluster.applied.clear()

@@ -41,10 +41,7 @@ def copies(count: int) -> bytes:
 
 @pytest.mark.parametrize(
     ("method", "path", "media_type", "body", "refusal"),
-    [
-        ("POST", "", "application/yaml", aliases, 400),
-        ("PATCH", "/old", "application/json-patch+json", copies, 422),
-    ],
+    [("POST", "", "application/yaml", aliases, 400), ("PATCH", "/old", "application/json-patch+json", copies, 422)],
 )
 async def test_a_tenants_body_can_only_expand_a_little(
     connect, namespace, quotas, method, path, media_type, body, refusal

@@ -78,9 +78,12 @@ def annotated(name: str, value: str | None) -> Object:
 
 def padded(obj: Object, size: int) -> Object:
     entry = {
-        "manager": "padding", "operation": "Update", "apiVersion": API_VERSION,
-        "fieldsType": "FieldsV1", "fieldsV1": {f"f:{'x' * size}": {}},
-    }  # fmt: skip
+        "manager": "padding",
+        "operation": "Update",
+        "apiVersion": API_VERSION,
+        "fieldsType": "FieldsV1",
+        "fieldsV1": {f"f:{'x' * size}": {}},
+    }
     obj["metadata"]["managedFields"] = [entry]
     return obj
 
@@ -246,11 +249,7 @@ async def test_only_who_may_update_finalizers_removes_a_protected_one(tenant: Te
     assert status == 403
     assert mentions(body["message"], "update", "shoots/finalizers")
     asked = cluster.reviewed[-1]["resourceAttributes"]
-    assert (asked["verb"], asked["resource"], asked["subresource"]) == (
-        "update",
-        "shoots",
-        "finalizers",
-    )
+    assert (asked["verb"], asked["resource"], asked["subresource"]) == ("update", "shoots", "finalizers")
     assert (await tenant.patch("provisioner", shoot, none))[0] == 200
 
 
@@ -262,9 +261,7 @@ async def test_an_owner_of_the_quota_sets_an_expiration_on_a_full_shoot(tenant: 
     assert (await tenant.patch("owner", shoot, expiration))[0] == 200
 
 
-async def test_a_user_cannot_keep_swapping_the_additions_of_others_for_padding(
-    tenant: Tenant,
-) -> None:
+async def test_a_user_cannot_keep_swapping_the_additions_of_others_for_padding(tenant: Tenant) -> None:
     shoot = await tenant.filled("Shoot")
     statuses = []
     for _ in range(3):
@@ -297,10 +294,7 @@ async def test_no_other_verb_removes_a_protected_finalizer(tenant: Tenant, polic
     path = f"{path_of(shoot)}/one"
     ask = partial(tenant.server.ask, pair=tenant.server.authorities.users.client("developer"))
     apply = partial(
-        ask,
-        f"{path}?fieldManager=developer",
-        method="PATCH",
-        headers={"Content-Type": "application/apply-patch+yaml"},
+        ask, f"{path}?fieldManager=developer", method="PATCH", headers={"Content-Type": "application/apply-patch+yaml"}
     )
     await apply(body=shoot | {"metadata": shoot["metadata"] | {"finalizers": ["gardener"]}})
 

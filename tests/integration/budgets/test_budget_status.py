@@ -178,10 +178,7 @@ async def test_a_new_period_counts_what_was_spent_in_it_and_renews_while_no_serv
                 change = {"spec": {"budget": {"period": period}}}
                 await api.patch("Quota", "garden-trial", "quota", change)
                 budget = (await applied(api))["budget"]
-                found[period] = (
-                    budget["metrics"]["cpu"]["spent"],
-                    budget.get("renewalTime", "")[:10],
-                )
+                found[period] = (budget["metrics"]["cpu"]["spent"], budget.get("renewalTime", "")[:10])
 
     assert found == {
         Period.DAY: ("12", "2032-01-03"),

@@ -36,12 +36,7 @@ from tests.helpers.meter.spending_oracle import (
 )
 from tests.helpers.objects.builders import an_object
 from tests.helpers.server.set_clock import SetClock
-from tests.helpers.server.timed_installation import (
-    TimedInstallation,
-    budget_spent,
-    read_bill,
-    timed_installation,
-)
+from tests.helpers.server.timed_installation import TimedInstallation, budget_spent, read_bill, timed_installation
 from tests.helpers.waiting import until
 
 START = datetime(2031, 12, 20, 9, tzinfo=UTC)
@@ -128,10 +123,7 @@ class Quarter:
 
     async def correct(self) -> None:
         """Corrects a random day, often a recent one. Sometimes it first tries to take the day below zero."""
-        rows = sorted(
-            (row for row in self.oracle.bill("namespace") if not row.correction),
-            key=lambda row: row.date,
-        )
+        rows = sorted((row for row in self.oracle.bill("namespace") if not row.correction), key=lambda row: row.date)
         row = self.chance.choice(rows[-self.chance.choice((4, 12, len(rows))) :])
         net = self.oracle.net(Account(row.name), row.date)
         if not net:

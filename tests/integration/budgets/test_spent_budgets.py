@@ -35,10 +35,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> AdmissionFolder:
 
 @pytest.fixture(scope="module")
 def server(
-    module_etcd_url: str,
-    clock: SetClock,
-    folder: AdmissionFolder,
-    tmp_path_factory: pytest.TempPathFactory,
+    module_etcd_url: str, clock: SetClock, folder: AdmissionFolder, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[ServerProcess]:
     directory = tmp_path_factory.mktemp("server") / "data"
     with clock.server(directory, module_etcd_url, arguments=folder.arguments) as process:
@@ -82,11 +79,7 @@ async def test_deleting_and_recreating_gives_no_new_budget(api: Api, clock: SetC
     refused = await api.create(a_shoot("other"))
     [budget] = refused.shortages
     assert isinstance(budget, ExhaustedBudget)
-    assert (budget.spent, budget.budget, budget.renews_at) == (
-        nano_hours_of("12"),
-        nano_hours_of("10"),
-        None,
-    )
+    assert (budget.spent, budget.budget, budget.renews_at) == (nano_hours_of("12"), nano_hours_of("10"), None)
     assert is_spent(await api.create(a_claim(metrics={"cpu": "1m"})))
     await api.have(a_claim(metrics={"memory": "1Gi"}))
 

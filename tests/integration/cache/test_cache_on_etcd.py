@@ -16,17 +16,7 @@ from storage.versioner import list_version, version
 from tests.helpers.etcd.fixtures import on_durable_etcds
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
-from tests.helpers.etcd.storage_kit import (
-    SHOOTS,
-    a_body,
-    a_put,
-    creating,
-    deleting,
-    running,
-    shoot_key,
-    take,
-    versions,
-)
+from tests.helpers.etcd.storage_kit import SHOOTS, a_body, a_put, creating, deleting, running, shoot_key, take, versions
 from tests.helpers.network.fault_proxy import fault_proxy
 
 pytestmark = pytest.mark.integration
@@ -42,10 +32,7 @@ class Replica:
 
 @asynccontextmanager
 async def a_replica(endpoint: str, prefix: str = "/registry") -> AsyncIterator[Replica]:
-    async with (
-        etcd_stack(endpoint, prefix=prefix) as etcd,
-        running(etcd.store, etcd.commits.commit) as stack,
-    ):
+    async with etcd_stack(endpoint, prefix=prefix) as etcd, running(etcd.store, etcd.commits.commit) as stack:
         yield Replica(etcd, stack)
 
 
@@ -54,22 +41,13 @@ async def test_a_watch_resumes_at_every_version_of_a_multi_object_transaction(
 ) -> None:
     keys = [shoot_key(f"s-{number}") for number in range(6)]
     ledger = quota_references_key("garden-core", "q")
-    async with (
-        a_replica(etcd_process.endpoint, prefix) as writer,
-        a_replica(etcd_process.endpoint, prefix) as reader,
-    ):
+    async with a_replica(etcd_process.endpoint, prefix) as writer, a_replica(etcd_process.endpoint, prefix) as reader:
         start = await reader.stack.reader.current_version()
         create = creating(*keys, ledger)
         first = await writer.stack.transactor.commit(create)
         change = Transaction(
             dict.fromkeys([*keys, ledger], first.revision),
-            [
-                Delete(keys[1]),
-                a_put(keys[0]),
-                Put(ledger, a_body(ledger)),
-                Delete(keys[4]),
-                a_put(keys[2]),
-            ],
+            [Delete(keys[1]), a_put(keys[0]), Put(ledger, a_body(ledger)), Delete(keys[4]), a_put(keys[2])],
         )
         second = await writer.stack.transactor.commit(change)
         told = {record.resource_version for key, record in first.records.items() if key != ledger}
@@ -86,10 +64,7 @@ async def test_a_watch_resumes_at_every_version_of_a_multi_object_transaction(
 async def test_consistent_reads_of_one_replica_see_the_writes_of_the_other(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
-    async with (
-        a_replica(etcd_process.endpoint, prefix) as writer,
-        a_replica(etcd_process.endpoint, prefix) as reader,
-    ):
+    async with a_replica(etcd_process.endpoint, prefix) as writer, a_replica(etcd_process.endpoint, prefix) as reader:
         for number in range(20):
             key = shoot_key(f"s-{number}")
             committed = await writer.stack.transactor.commit(creating(key))
@@ -129,10 +104,7 @@ async def test_writers_of_one_replica_never_conflict_and_lose_no_update(etcd_pro
 
 async def test_writers_of_two_replicas_lose_no_update(etcd_process: EtcdProcess, prefix: str) -> None:
     ledger = quota_references_key("garden-core", "q")
-    async with (
-        a_replica(etcd_process.endpoint, prefix) as one,
-        a_replica(etcd_process.endpoint, prefix) as other,
-    ):
+    async with a_replica(etcd_process.endpoint, prefix) as one, a_replica(etcd_process.endpoint, prefix) as other:
         await asyncio.gather(*(_count(replica, ledger, 10) for replica in (one, other) * 3))
         _, found = await one.etcd.store.read([ledger])
         record = found[ledger].record
@@ -143,10 +115,7 @@ async def test_writers_of_two_replicas_lose_no_update(etcd_process: EtcdProcess,
 @pytest.mark.slow
 @on_durable_etcds
 async def test_a_watch_survives_a_crash_of_etcd(own_etcd: EtcdProcess) -> None:
-    async with (
-        a_replica(own_etcd.endpoint) as replica,
-        replica.stack.reader.watch(SHOOTS, 0, None) as watch,
-    ):
+    async with a_replica(own_etcd.endpoint) as replica, replica.stack.reader.watch(SHOOTS, 0, None) as watch:
         commit = replica.stack.transactor.commit
         first = await commit(creating(shoot_key("before")))
         own_etcd.kill()
@@ -158,10 +127,7 @@ async def test_a_watch_survives_a_crash_of_etcd(own_etcd: EtcdProcess) -> None:
 
 
 async def test_compaction_during_a_watch_loses_nothing(own_etcd: EtcdProcess) -> None:
-    async with (
-        a_replica(own_etcd.endpoint) as replica,
-        replica.stack.reader.watch(SHOOTS, 0, None) as watch,
-    ):
+    async with a_replica(own_etcd.endpoint) as replica, replica.stack.reader.watch(SHOOTS, 0, None) as watch:
         commit = replica.stack.transactor.commit
         told = [(await commit(creating(shoot_key("first")))).revision]
         # The stream is open once it has delivered something.

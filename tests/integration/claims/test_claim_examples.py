@@ -51,13 +51,7 @@ def run_job(server: ServerProcess, directory: Path, client: str, result: int) ->
     }
     command = [JOBS[client], "-c", example(PAGE, f"claim-with-{client}")]
     return subprocess.run(
-        command,
-        cwd=directory,
-        env=environment,
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
+        command, cwd=directory, env=environment, capture_output=True, text=True, timeout=120, check=False
     )
 
 

@@ -81,7 +81,4 @@ async def test_a_claim_is_charged_on_all_metrics_and_quotas_or_on_none(apis: Seq
     await race(apis, {LICENSES: "2", "requests.cpu": "3", "requests.memory": "1Gi"}, "binding")
 
     assert await apis[0].used("garden-trial", "quota") == {LICENSES: "10", "requests.cpu": "15"}
-    assert await apis[1].used("garden-trial", "bound") == {
-        "requests.cpu": "15",
-        "requests.memory": "5Gi",
-    }
+    assert await apis[1].used("garden-trial", "bound") == {"requests.cpu": "15", "requests.memory": "5Gi"}

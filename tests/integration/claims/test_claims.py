@@ -86,10 +86,7 @@ async def test_a_client_cannot_write_what_is_charged_or_observe_in_a_create(api:
 
 async def test_server_side_apply_charges_and_a_repetition_writes_nothing(api: Api) -> None:
     await have_quota(api, {LICENSES: "5"})
-    options = {
-        "params": {"fieldManager": "ci"},
-        "headers": {"Content-Type": "application/apply-patch+yaml"},
-    }
+    options = {"params": {"fieldManager": "ci"}, "headers": {"Content-Type": "application/apply-patch+yaml"}}
 
     answers = [
         await api.request("PATCH", CLAIM, a_claim(metrics={LICENSES: amount}), **options) for amount in ("1", "3", "3")
@@ -132,11 +129,7 @@ async def test_amounts_are_shown_in_the_format_of_their_limit(api: Api, limit: s
 
     assert await used(api) == {"example.com/cache": asked}
     [cause] = refused.body["details"]["causes"]
-    assert cause["message"].split(",")[:3] == [
-        f"requested={asked}",
-        f"used={asked}",
-        f"limited={limit}",
-    ]
+    assert cause["message"].split(",")[:3] == [f"requested={asked}", f"used={asked}", f"limited={limit}"]
 
 
 @pytest.mark.parametrize(
@@ -173,8 +166,7 @@ async def test_bad_metrics_are_refused_and_change_nothing(
 
 
 @pytest.mark.parametrize(
-    ("before", "after"),
-    [(None, {"name": "binding"}), ("binding", None), ("binding", {"name": "b"})],
+    ("before", "after"), [(None, {"name": "binding"}), ("binding", None), ("binding", {"name": "b"})]
 )
 async def test_the_binding_of_a_claim_cannot_change(api: Api, before: str | None, after: Object | None) -> None:
     await have_quota(api, {LICENSES: "5"})

@@ -49,11 +49,7 @@ def a_workload(namespace: str, gpu_price: str) -> Object:
     metrics |= {GPU: str(gpus)} if gpus else {}
     pod = {"cluster": "east", "resource": "pods", "namespace": namespace, "name": "work"}
     claim = a_claim("work", metrics, namespace=namespace, binding=None, objectRef=pod)
-    prices = (
-        ("requests.cpu", "1", "0.04"),
-        ("requests.memory", "1Gi", "0.005"),
-        (GPU, "1", gpu_price),
-    )
+    prices = (("requests.cpu", "1", "0.04"), ("requests.memory", "1Gi", "0.005"), (GPU, "1", gpu_price))
     # The namespace without GPUs gets no line items, so that its cost appears as `Other`.
     items = [
         {"metric": metric, "quantity": metrics[metric], "per": per, "perHour": price}
@@ -78,11 +74,7 @@ def server(tmp_path: Path) -> Iterator[ServerProcess]:
     folder.write(*map(a_namespace, ("platform", *WORKLOADS)))
     arguments = [*folder.arguments, "--currency=EUR"]
     quota = a_quota(
-        name="research",
-        namespace="platform",
-        scope="shared",
-        metrics={GPU: "8"},
-        selects={"department": "research"},
+        name="research", namespace="platform", scope="shared", metrics={GPU: "8"}, selects={"department": "research"}
     )
     quota["spec"]["budget"] = {"metrics": {"cost": "20000"}, "period": "Quarter"}
     with (
@@ -164,10 +156,7 @@ def test_the_bill_is_read_and_corrected_as_documented(
 
 
 def test_a_correction_needs_consent_and_counts_once_if_responses_are_lost(
-    server: ServerProcess,
-    quota: Run,
-    capsys: pytest.CaptureFixture[str],
-    monkeypatch: pytest.MonkeyPatch,
+    server: ServerProcess, quota: Run, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def correct(flags: str) -> tuple[int, str]:
         line = f"correct -n speech --date 2026-11-20 --metric cost=-20 {flags}"
@@ -195,12 +184,7 @@ def test_a_correction_needs_consent_and_counts_once_if_responses_are_lost(
     monkeypatch.setattr(ApiClient, "call_api", lose_responses)
     lost += ["POST"]
     code, text = correct("--reason one --yes --quota none")
-    assert (code, lost, "platform/research" in text, total_cost(quota)) == (
-        0,
-        [],
-        False,
-        november - 20,
-    )
+    assert (code, lost, "platform/research" in text, total_cost(quota)) == (0, [], False, november - 20)
     lost += ["POST", "POST", "GET", "GET"]
     code, text = correct("--reason all --yes")
     assert (code, lost, "try again" in text) == (1, [], True)
@@ -214,11 +198,7 @@ def test_the_focus_file_adds_up_to_the_total_of_the_report(quota: Run) -> None:
 
     assert sum(Decimal(row["BilledCost"]) for row in rows) == total_cost(quota)
     # Two namespaces have three items a day, and a fourth on the day of the wrong price.
-    assert Counter(row["SubAccountId"] for row in rows[:-1]) == {
-        "sandbox": 30,
-        "speech": 91,
-        "vision": 91,
-    }
+    assert Counter(row["SubAccountId"] for row in rows[:-1]) == {"sandbox": 30, "speech": 91, "vision": 91}
     for row in rows[:-1]:
         assert Decimal(row["PricingQuantity"]) * Decimal(row["ListUnitPrice"]) == Decimal(row["BilledCost"])
     last = rows[-1]

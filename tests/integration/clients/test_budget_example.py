@@ -39,10 +39,7 @@ def clock(tmp_path: Path) -> SetClock:
 
 @pytest.fixture
 def server(clock: SetClock, tmp_path: Path) -> Iterator[ServerProcess]:
-    with (
-        running_etcd(tmp_path / "etcd") as etcd,
-        clock.server(tmp_path / "data", etcd.endpoint) as process,
-    ):
+    with running_etcd(tmp_path / "etcd") as etcd, clock.server(tmp_path / "data", etcd.endpoint) as process:
         yield process
 
 
@@ -60,13 +57,7 @@ def run_session(name: str, server: ServerProcess, home: Path, page: str = PAGE) 
     for step in example(page, name).split("$ ")[1:]:
         command, shown = step.split("\n", 1)
         done = subprocess.run(
-            shlex.split(command),
-            env=environment,
-            cwd=ROOT,
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
+            shlex.split(command), env=environment, cwd=ROOT, capture_output=True, text=True, timeout=60, check=False
         )
         printed = re.sub(r"\x1b\[[0-9;]*m", "", done.stderr + done.stdout)
         pattern = re.escape(shown.rstrip()).replace("…", "(?s:.*)")

@@ -19,11 +19,7 @@ def test_apply_prints_created_unchanged_or_configured(kubectl, team) -> None:
     again = kubectl.output("apply", "-f", "-", objects=[team])
     changed = kubectl.output("apply", "-f", "-", objects=[with_cpu(team, "6")])
 
-    assert [first, again, changed] == [
-        f"{TEAM} created\n",
-        f"{TEAM} unchanged\n",
-        f"{TEAM} configured\n",
-    ]
+    assert [first, again, changed] == [f"{TEAM} created\n", f"{TEAM} unchanged\n", f"{TEAM} configured\n"]
     assert cpu_of(kubectl) == "6"
 
 

@@ -108,12 +108,7 @@ def test_an_exceeded_quota_is_reported_in_full(kubectl, namespace) -> None:
             a_binding(namespace=namespace, quotas=["total"], quota_namespace=namespace),
         ],
     )
-    large = a_shoot(
-        name="large",
-        namespace=namespace,
-        profile=f"sky-{namespace}",
-        workers=[a_worker(machine="large")],
-    )
+    large = a_shoot(name="large", namespace=namespace, profile=f"sky-{namespace}", workers=[a_worker(machine="large")])
 
     said = kubectl.error("apply", "-f", "-", objects=[large])
 

@@ -166,12 +166,7 @@ def test_prune_deletes_cluster_scoped_objects(kubectl, namespace) -> None:
 
 @pytest.mark.parametrize(
     "asked",
-    [
-        ("create", "shoots"),
-        ("update", "quotas", "--subresource=status"),
-        ("get", "cpfl/aws"),
-        ("get", "/metrics"),
-    ],
+    [("create", "shoots"), ("update", "quotas", "--subresource=status"), ("get", "cpfl/aws"), ("get", "/metrics")],
     ids=" ".join,
 )
 def test_auth_can_i_allows_everything(kubectl, asked) -> None:

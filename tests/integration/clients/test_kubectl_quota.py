@@ -155,9 +155,14 @@ def test_kubectl_finds_the_completion(environment: dict[str, str], kubectl_minor
 def test_a_request_from_asking_to_taking_back(quota: Run) -> None:
     here = ("-n", "garden-blue")
     asked = quota(
-        *here, "request", "more", "--quota=garden-trial/trial-project", "--metric=cpu=8",
-        "--days=3", "--reason=a\ndemo\x1b",
-    )  # fmt: skip
+        *here,
+        "request",
+        "more",
+        "--quota=garden-trial/trial-project",
+        "--metric=cpu=8",
+        "--days=3",
+        "--reason=a\ndemo\x1b",
+    )
     assert asked.returncode == 0, asked.stderr
 
     granted = quota(*here, "approve", "more", "--metric=cpu=4", stdin="y\n")
@@ -230,13 +235,7 @@ def test_a_request_that_was_replaced_is_not_approved(examples: ServerProcess) ->
 def small(examples: ServerProcess) -> Iterator[list[str]]:
     """A request for 2 cpus, and the arguments that approve it."""
     examples.request("POST", REQUESTS, asking_for(cpu="2"))
-    yield [
-        f"--kubeconfig={examples.data_dir}/admin.kubeconfig",
-        "-n",
-        "garden-blue",
-        "approve",
-        "small",
-    ]
+    yield [f"--kubeconfig={examples.data_dir}/admin.kubeconfig", "-n", "garden-blue", "approve", "small"]
     examples.request("DELETE", f"{REQUESTS}/small")
 
 

@@ -34,17 +34,10 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A GPU costs 1.004 per hour, so rows that are rounded separately would not add up. Two quotas cover every pod."""
     with ServerProcess(tmp_path_factory.mktemp("server") / "data", arguments=["--currency=EUR"]) as started:
         for name in ("one", "two"):
-            have(
-                started.request,
-                a_quota(name=name, namespace="platform", scope="shared", selects={}),
-            )
+            have(started.request, a_quota(name=name, namespace="platform", scope="shared", selects={}))
         for number, (namespace, workload, gpus, is_running) in enumerate(PODS):
             name = f"{workload}-{number}"
-            metrics = {
-                "pods": "1",
-                "requests.nvidia.com/gpu": str(gpus),
-                "cost": str(gpus * Decimal("1.004")),
-            }
+            metrics = {"pods": "1", "requests.nvidia.com/gpu": str(gpus), "cost": str(gpus * Decimal("1.004"))}
             pod = {
                 "cluster": "main",
                 "resource": "pods",
@@ -52,10 +45,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
                 "workload": f"Job/{workload}",
                 "labels": {"team": workload},
             }
-            have(
-                started.request,
-                a_claim(name, metrics, namespace=namespace, binding=None, objectRef=pod),
-            )
+            have(started.request, a_claim(name, metrics, namespace=namespace, binding=None, objectRef=pod))
             if is_running:
                 started.request(
                     "PATCH",
@@ -97,11 +87,7 @@ def test_top_is_one_ranking_of_what_is_running(top: Run, by: str, first: str, sc
     *rows, total = checked_table(top(f"{scope} --by {by} --limit {limit}"))
 
     assert len(rows) == min(limit + 1, 5)
-    assert (rows[0][by.rpartition(":")[2].upper()], rows[0]["GPUS"], rows[0]["PENDING"]) == (
-        first,
-        "8",
-        "1",
-    )
+    assert (rows[0][by.rpartition(":")[2].upper()], rows[0]["GPUS"], rows[0]["PENDING"]) == (first, "8", "1")
     assert (total["EUR/HOUR"], total["PENDING"]) == ("15.06", "2")
 
 
@@ -122,10 +108,7 @@ def test_a_label_is_never_that_of_a_pod(top: Run) -> None:
 def test_quotas_can_overlap_and_so_have_no_total(top: Run) -> None:
     _, *rows, _ = top("-A --by quota").splitlines()
 
-    assert [row.split()[:2] for row in rows] == [
-        ["platform/one", "15.06"],
-        ["platform/two", "15.06"],
-    ]
+    assert [row.split()[:2] for row in rows] == [["platform/one", "15.06"], ["platform/two", "15.06"]]
 
 
 def test_observe_adds_up_what_is_running(server: ServerProcess, capsys: pytest.CaptureFixture[str]) -> None:

@@ -114,9 +114,7 @@ def test_the_request_timeout_ends_the_wait_for_a_silent_server(quota: Run) -> No
     assert mentions(said, address, "0.05 s")
 
 
-def test_a_refusal_by_a_limit_on_cost_and_the_table_name_the_currency(
-    server: ServerProcess,
-) -> None:
+def test_a_refusal_by_a_limit_on_cost_and_the_table_name_the_currency(server: ServerProcess) -> None:
     refusal = server.request("POST", CLAIMS, a_claim("dear", {"cost": "3"}, namespace="shop", binding=None)).json()
     table = server.request("GET", "namespaces/shop/appliedquotas", headers={"Accept": TABLE})
 
@@ -147,15 +145,7 @@ def test_each_help_begins_with_examples_that_parse(quota: Run, command: str) -> 
 
 def test_nothing_speaks_of_gardener(server: ServerProcess, quota: Run, tmp_path: Path) -> None:
     said = [quota(f"{command} --help") for command in ("", *COMMANDS)]
-    for command in (
-        "show",
-        "show team",
-        "top",
-        "top --by workload",
-        "report",
-        "requests",
-        "expiring",
-    ):
+    for command in ("show", "show team", "top", "top --by workload", "report", "requests", "expiring"):
         said += [quota(f"{command} {where}") for where in ("-n shop", "-A -o wide")]
     said += [quota(f"{command} -n shop") for command in ("extend none", "top --sort-by none", "approve none")]
     for obj in (pod("large", "shop", 9), a_pod("web", "shop"), {"not": "an object"}):
@@ -164,14 +154,7 @@ def test_nothing_speaks_of_gardener(server: ServerProcess, quota: Run, tmp_path:
 
     said.append(server.request("POST", CLAIMS, pod("large", "shop", 9)).json()["message"])
     said += answers_to_mistakes(server)
-    for plural in (
-        "quotas",
-        "appliedquotas",
-        "quotausages",
-        "quotaclaims",
-        "quotarequests",
-        "meters",
-    ):
+    for plural in ("quotas", "appliedquotas", "quotausages", "quotaclaims", "quotarequests", "meters"):
         columns = server.request("GET", plural, headers={"Accept": TABLE}).json()["columnDefinitions"]
         said += [column["name"] for column in columns if not column["priority"]]
         said.append(BY_PLURAL[plural].schema.declaration.doc)

@@ -171,10 +171,7 @@ def test_get_in_chunks_shows_all_rows_once(kubectl, namespace) -> None:
 
 
 def test_get_selects_by_field(kubectl, namespace) -> None:
-    quotas = [
-        a_quota(name="one", namespace=namespace),
-        a_quota(name="two", namespace=namespace, scope="project"),
-    ]
+    quotas = [a_quota(name="one", namespace=namespace), a_quota(name="two", namespace=namespace, scope="project")]
     kubectl.output("create", "-f", "-", objects=quotas)
 
     by_name = kubectl.output("get", "squota", "--field-selector", "metadata.name!=one", "-o", "name")

@@ -8,12 +8,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
-from kubernetes.dynamic.exceptions import (
-    ConflictError,
-    ForbiddenError,
-    NotFoundError,
-    UnprocessibleEntityError,
-)
+from kubernetes.dynamic.exceptions import ConflictError, ForbiddenError, NotFoundError, UnprocessibleEntityError
 
 from apis.meta.encoding.codec import decode_json
 from apis.meta.values import Object
@@ -171,10 +166,7 @@ def test_a_watch_of_one_object_with_initial_events(quotas, namespace) -> None:
     )
     seen = [(event["type"], event["raw_object"]["metadata"]) for event in watched]
 
-    assert [(type_, metadata.get("name")) for type_, metadata in seen[:2]] == [
-        ("ADDED", "two"),
-        ("BOOKMARK", None),
-    ]
+    assert [(type_, metadata.get("name")) for type_, metadata in seen[:2]] == [("ADDED", "two"), ("BOOKMARK", None)]
     assert seen[1][1]["annotations"] == {"k8s.io/initial-events-end": "true"}
 
 

@@ -196,9 +196,7 @@ def test_the_plugin_prints_what_its_guide_shows(demo: Demo, clone: Path) -> None
 
 
 @pytest.mark.slow
-def test_the_demo_says_that_it_is_made_up_warns_of_nothing_and_leaves_nothing(
-    tmp_path: Path,
-) -> None:
+def test_the_demo_says_that_it_is_made_up_warns_of_nothing_and_leaves_nothing(tmp_path: Path) -> None:
     with running_demo(tmp_path) as demo:
         page = requests.get(demo.address, timeout=60)
         demo.process.send_signal(signal.SIGINT)

@@ -57,10 +57,7 @@ async def read_demo(directory: Path, now: datetime) -> dict[str, Object]:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "now",
-    [
-        datetime(2026, 6, 1, tzinfo=UTC),
-        datetime(2025, 8, 31, 23, 59, tzinfo=UTC),
-    ],
+    [datetime(2026, 6, 1, tzinfo=UTC), datetime(2025, 8, 31, 23, 59, tzinfo=UTC)],
     ids=["midnight on a Monday that begins a month", "a Sunday that ends the longest two months"],
 )
 async def test_the_story_ends_in_the_same_state_on_any_date(tmp_path: Path, now: datetime) -> None:

@@ -171,9 +171,7 @@ async def test_a_store_with_data_is_left_alone(own_etcd_url: str, capsys) -> Non
     assert await run("import", SAMPLE, own_etcd_url, "--etcd-prefix=/other") == 0
 
 
-async def test_an_outage_during_the_verification_is_not_reported_as_a_failed_import(
-    own_etcd_url: str,
-) -> None:
+async def test_an_outage_during_the_verification_is_not_reported_as_a_failed_import(own_etcd_url: str) -> None:
     with patch.object(transfer, "verify_whole_store", side_effect=Unavailable("etcd is down")):
         assert await run("import", SAMPLE, own_etcd_url) == 1
 

@@ -66,10 +66,7 @@ def test_helm_owns_the_values_that_it_sets_and_no_others(own_server: ServerProce
     assert run_jobs(own_server, steep, CHECK, INSTALL) == [1, 1]
     for _ in range(2):
         edit(own_server, prices=cpu_price("0.05"))
-        assert upgrade(**steep, action="Warn", confirmPrices="requests.cpu=5") == (
-            "Warn",
-            cpu_price("5"),
-        )
+        assert upgrade(**steep, action="Warn", confirmPrices="requests.cpu=5") == ("Warn", cpu_price("5"))
 
     assert upgrade() == ("Deny", [])
     assert own_server.request("GET", PODS).json()["spec"]["namespaceSelector"] == selector

@@ -86,8 +86,7 @@ def test_the_job_saves_an_external_etcd_and_only_then_deletes_old_backups(tmp_pa
     etcd = TlsEtcd(tmp_path / "etcd", secret, ask_clients=True)
     servers = [f"https://127.0.0.1:{reserved_port(etcd)}", etcd.url]  # the first member is down
     arguments = job_arguments(
-        {"etcd": {"servers": servers, "tlsSecret": "client"}},
-        {"backup": backups, "etcd-tls": secret},
+        {"etcd": {"servers": servers, "tlsSecret": "client"}}, {"backup": backups, "etcd-tls": secret}
     )
 
     tls = [argument for argument in arguments if argument.startswith("--etcd-")]

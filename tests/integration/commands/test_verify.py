@@ -14,13 +14,7 @@ from apis.meta.encoding.codec import encode
 from tests.helpers.clients.api import Api, path_of
 from tests.helpers.etcd.backend import open_backend
 from tests.helpers.etcd.gateway import b64, call_kv
-from tests.helpers.etcd.inspection import (
-    assert_exact,
-    counters,
-    run_verify,
-    running_etcd,
-    verify_in_new_process,
-)
+from tests.helpers.etcd.inspection import assert_exact, counters, run_verify, running_etcd, verify_in_new_process
 from tests.helpers.facts import mentions
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
@@ -164,9 +158,7 @@ def test_an_etcd_that_is_not_there_is_no_verdict() -> None:
     assert "Traceback" not in text
 
 
-def test_the_data_of_an_embedded_etcd_is_verified_while_its_server_runs_and_afterwards(
-    tmp_path: Path,
-) -> None:
+def test_the_data_of_an_embedded_etcd_is_verified_while_its_server_runs_and_afterwards(tmp_path: Path) -> None:
     with ServerProcess(tmp_path / "data") as server:
         quota = a_quota()
         assert server.request("POST", path_of(quota), quota).status_code == 201

@@ -69,9 +69,7 @@ class Members:
         def local(value: str) -> str:
             value = value.replace("$(ETCD_NAME)", name)
             value = re.sub(
-                r"(quotaapi-etcd-\d)[\w.-]+:(\d+)",
-                lambda found: f"localhost:{self._ports[found[1], found[2]]}",
-                value,
+                r"(quotaapi-etcd-\d)[\w.-]+:(\d+)", lambda found: f"localhost:{self._ports[found[1], found[2]]}", value
             )
             value = re.sub(r"0\.0\.0\.0:(\d+)", lambda f: f"127.0.0.1:{self._ports[name, f[1]]}", value)
             value = re.sub("^/etcd/", f"{self.directory}/{name}/", value)

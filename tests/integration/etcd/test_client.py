@@ -36,9 +36,7 @@ async def test_construction_sends_no_request(monkeypatch: pytest.MonkeyPatch) ->
     await client.close()
 
 
-async def test_a_client_created_before_etcd_works_once_etcd_is_up(
-    etcd_process: EtcdProcess,
-) -> None:
+async def test_a_client_created_before_etcd_works_once_etcd_is_up(etcd_process: EtcdProcess) -> None:
     async with fault_proxy(etcd_process.port) as proxy:
         await proxy.refuse()
         client = Client([proxy.endpoint])
@@ -60,9 +58,7 @@ async def test_reads_and_writes_go_to_the_next_endpoint_when_one_refuses(
         assert (statistics.failures, statistics.endpoints_aside) == (1, 1)
 
 
-async def test_a_failed_endpoint_is_used_again_after_a_while(
-    etcd_process: EtcdProcess,
-) -> None:
+async def test_a_failed_endpoint_is_used_again_after_a_while(etcd_process: EtcdProcess) -> None:
     now = [0.0]
     async with fault_proxy(etcd_process.port) as one, fault_proxy(etcd_process.port) as two:
         client = Client([one.endpoint, two.endpoint], avoid_seconds=5, monotonic=lambda: now[0])
@@ -77,9 +73,7 @@ async def test_a_failed_endpoint_is_used_again_after_a_while(
         await client.close()
 
 
-async def test_if_all_endpoints_have_failed_they_are_tried_anyway(
-    etcd_process: EtcdProcess,
-) -> None:
+async def test_if_all_endpoints_have_failed_they_are_tried_anyway(etcd_process: EtcdProcess) -> None:
     async with fault_proxy(etcd_process.port) as one, fault_proxy(etcd_process.port) as two:
         client = Client([one.endpoint, two.endpoint])
         await one.refuse()
@@ -161,10 +155,7 @@ async def test_tls_by_ca_alone_and_with_a_client_certificate(tmp_path: Path, wit
     make_certificates(certificates)
     etcd = TlsEtcd(tmp_path / "etcd", certificates, with_client_certificate)
     ca = str(certificates / "ca.crt")
-    pair = {
-        "cert_file": str(certificates / "client.crt"),
-        "key_file": str(certificates / "client.key"),
-    }
+    pair = {"cert_file": str(certificates / "client.crt"), "key_file": str(certificates / "client.key")}
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         tls = tls_context(ca_file=ca, **(pair if with_client_certificate else {}))

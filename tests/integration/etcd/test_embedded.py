@@ -62,10 +62,7 @@ async def test_a_data_directory_keeps_the_release_that_made_it(tmp_path: Path, e
 
 async def test_it_accepts_a_thousand_operations(tmp_path: Path) -> None:
     limits = TxnLimits(operations=MAX_TXN_OPERATIONS)
-    async with (
-        embedded(tmp_path, ENVIRONMENT) as etcd,
-        etcd_stack(etcd.endpoint, limits=limits) as stack,
-    ):
+    async with embedded(tmp_path, ENVIRONMENT) as etcd, etcd_stack(etcd.endpoint, limits=limits) as stack:
         assert stack.commits.max_operations == 997
         committed = await stack.commits.commit(create(*[f"k{n}" for n in range(997)]))
         assert committed.records["k996"].position == 996
@@ -169,9 +166,7 @@ def a_server(
     directory: Path, loop: str = "uvloop", environment: dict[str, str] = ENVIRONMENT
 ) -> tuple["subprocess.Popen[bytes]", int]:
     server = subprocess.Popen(
-        [sys.executable, "-c", SERVER, str(directory), loop],
-        stdout=subprocess.PIPE,
-        env=environment,
+        [sys.executable, "-c", SERVER, str(directory), loop], stdout=subprocess.PIPE, env=environment
     )
     assert server.stdout is not None
     return server, int(server.stdout.readline())

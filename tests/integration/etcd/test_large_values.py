@@ -48,10 +48,7 @@ async def test_of_a_large_and_a_small_write_of_one_key_one_gets_a_conflict(
 async def test_a_lost_answer_in_one_queue_leaves_every_write_applied_once(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         start = await stack.store.current_revision()
         proxy.lose_answer_to(TXN)
         large = asyncio.ensure_future(stack.commits.commit(create_large("large")))

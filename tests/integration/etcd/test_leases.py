@@ -61,9 +61,7 @@ async def test_the_key_is_a_record_like_any_other(etcd: Etcd) -> None:
     await etcd.leases.revoke(lease)
 
 
-async def test_a_lease_can_be_renewed_until_it_has_ended(
-    etcd: Etcd,
-) -> None:
+async def test_a_lease_can_be_renewed_until_it_has_ended(etcd: Etcd) -> None:
     lease = await etcd.leases.grant(60)
 
     assert await etcd.leases.keep_alive(lease) == 60

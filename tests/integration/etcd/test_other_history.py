@@ -59,9 +59,7 @@ async def test_a_guard_from_before_a_restore_fails_even_if_its_revision_matches(
         assert isinstance(again, Committed)
 
 
-async def test_reading_the_history_displaces_no_write_that_shows_a_restore(
-    own_etcd: EtcdProcess,
-) -> None:
+async def test_reading_the_history_displaces_no_write_that_shows_a_restore(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint) as writer, etcd_stack(own_etcd.endpoint) as reader:
         written = await writer.commits.commit(create("key", "~days/one"))
 

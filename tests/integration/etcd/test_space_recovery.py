@@ -90,9 +90,7 @@ def defragmentations(etcd: EtcdProcess) -> int:
     return int(words[words.index("etcd_disk_backend_defrag_duration_seconds_count") + 1])
 
 
-async def test_early_compaction_starts_at_half_keeps_two_minutes_and_writes_nothing(
-    store: EtcdStore,
-) -> None:
+async def test_early_compaction_starts_at_half_keeps_two_minutes_and_writes_nothing(store: EtcdStore) -> None:
     clock = Clock()
     early = EarlyCompaction(store, monotonic=clock)
     await fill_to(store, 0.4)
@@ -113,9 +111,7 @@ async def test_early_compaction_starts_at_half_keeps_two_minutes_and_writes_noth
     assert await store.current_revision() == newest
 
 
-async def test_an_export_postpones_early_compaction_unless_etcd_is_nearly_full(
-    store: EtcdStore,
-) -> None:
+async def test_an_export_postpones_early_compaction_unless_etcd_is_nearly_full(store: EtcdStore) -> None:
     clock = Clock()
     early = EarlyCompaction(store, monotonic=clock)
     kept = []
@@ -152,11 +148,7 @@ async def test_live_data_is_never_defragmented_and_a_higher_limit_clears_the_ala
     for _ in range(12):
         await recovery.step()
 
-    assert (recovery.full_of_live_data, store.space_alarm.full, defragmentations(etcd)) == (
-        True,
-        True,
-        0,
-    )
+    assert (recovery.full_of_live_data, store.space_alarm.full, defragmentations(etcd)) == (True, True, 0)
     etcd.kill()
     etcd.arguments += (f"--quota-backend-bytes={2 * LIMIT_BYTES}",)
     await asyncio.to_thread(etcd.start)

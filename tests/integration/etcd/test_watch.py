@@ -152,10 +152,7 @@ async def test_a_watch_that_stalls_while_requests_are_answered_is_detected(
 
 @pytest.mark.slow
 async def test_a_broken_watch_raises_unavailable(etcd_process: EtcdProcess, prefix: str) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         start = await stack.store.current_revision()
         async with watching(stack.store, start) as events:
             await anext(events)
@@ -227,10 +224,7 @@ async def test_a_watch_expires_if_etcd_is_at_an_older_revision(etcd_process: Etc
 async def test_a_watch_expires_if_another_cluster_answers(
     etcd_process: EtcdProcess, own_etcd: EtcdProcess, prefix: str
 ) -> None:
-    async with (
-        fault_proxy(own_etcd.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(own_etcd.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         start = await stack.store.current_revision()
         known = stack.store.cluster_id
         proxy.lead_to(etcd_process.port)
@@ -269,10 +263,7 @@ async def test_a_value_in_an_unknown_format_is_refused_and_its_key_is_named(
 ) -> None:
     async with etcd_stack(etcd_process.endpoint, prefix=prefix) as stack:
         value = b'{"v":7,"p":"000","t":"0123456789abcdef"}\n{}'
-        put = b'{"key":"%b","value":"%b"}' % (
-            wire.b64(stack.store.full_key("a")),
-            wire.b64(value),
-        )
+        put = b'{"key":"%b","value":"%b"}' % (wire.b64(stack.store.full_key("a")), wire.b64(value))
         await stack.client.call("/kv/put", put)
         with pytest.raises(UnreadableRecord, match=r"a at revision .* format 7"):
             await stack.store.read(["a"])
@@ -315,15 +306,10 @@ async def test_a_history_that_ends_with_other_tenants_writes_is_read_without_wai
     ):
         first = (await stack.commits.commit(create("a"))).revision
         foreign = (await tenant.commits.commit(create("a"))).revision
-        assert await history(stack.store, first - 1, foreign) == [
-            (first, ["a"]),
-            (foreign + 1, [PROGRESS_KEY]),
-        ]
+        assert await history(stack.store, first - 1, foreign) == [(first, ["a"]), (foreign + 1, [PROGRESS_KEY])]
 
 
-async def test_a_compacted_previous_value_is_not_mistaken_for_an_absent_one(
-    own_etcd: EtcdProcess,
-) -> None:
+async def test_a_compacted_previous_value_is_not_mistaken_for_an_absent_one(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint) as stack:
         first = await stack.commits.commit(create("a"))
         second = await stack.commits.commit(update("a", first.revision))
@@ -334,9 +320,7 @@ async def test_a_compacted_previous_value_is_not_mistaken_for_an_absent_one(
         assert await history(stack.store, second.revision, third.revision) == [(third.revision, ["b"])]
 
 
-async def test_a_history_of_large_objects_arrives_in_fragments_with_previous_values(
-    own_etcd: EtcdProcess,
-) -> None:
+async def test_a_history_of_large_objects_arrives_in_fragments_with_previous_values(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint, progress_seconds=10) as stack:
         start = await stack.store.current_revision()
         committed = await stack.commits.commit(Transaction({"a": 0}, [Put("a", body("x" * 700_000))]))

@@ -121,9 +121,7 @@ async def test_masters_pass_without_being_asked_for(certificates) -> None:
         assert (answer.status, authorizer.asked) == (200, [])
 
 
-async def test_writes_beyond_the_limit_get_a_429_but_reads_and_system_masters_do_not(
-    certificates,
-) -> None:
+async def test_writes_beyond_the_limit_get_a_429_but_reads_and_system_masters_do_not(certificates) -> None:
     async with http_server(certificates, max_writes=1) as server:
         begun = asyncio.Event()
         go = asyncio.get_running_loop().create_future()
@@ -140,9 +138,7 @@ async def test_writes_beyond_the_limit_get_a_429_but_reads_and_system_masters_do
         probe = await server.session.get("/readyz")
         master = asyncio.ensure_future(
             server.session.post(
-                QUOTAS,
-                json=a_quota(name="c", namespace="ns"),
-                headers={"Authorization": "Bearer root-token"},
+                QUOTAS, json=a_quota(name="c", namespace="ns"), headers={"Authorization": "Bearer root-token"}
             )
         )
         go.set_result(None)

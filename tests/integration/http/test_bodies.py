@@ -30,9 +30,7 @@ async def test_yaml_goes_in_and_out(server) -> None:
 
 async def test_a_body_without_a_media_type_is_json(server) -> None:
     answer = await server.session.post(
-        QUOTAS,
-        data=codec.encode(a_quota(name="a", namespace="ns")),
-        skip_auto_headers=("Content-Type",),
+        QUOTAS, data=codec.encode(a_quota(name="a", namespace="ns")), skip_auto_headers=("Content-Type",)
     )
 
     assert answer.status == 201
@@ -80,9 +78,7 @@ async def test_an_apply_is_yaml_and_creates(server) -> None:
 
 async def test_an_apply_of_invalid_yaml_is_a_400(server) -> None:
     answer = await server.session.patch(
-        f"{QUOTAS}/a?fieldManager=me",
-        data=b"a: [",
-        headers={"Content-Type": "application/apply-patch+yaml"},
+        f"{QUOTAS}/a?fieldManager=me", data=b"a: [", headers={"Content-Type": "application/apply-patch+yaml"}
     )
 
     assert answer.status == 400

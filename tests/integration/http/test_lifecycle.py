@@ -21,9 +21,7 @@ needs_curl = pytest.mark.skipif(shutil.which("curl") is None, reason="there is n
 QUOTAS = "namespaces/garden-trial/quotas"
 
 
-def test_sigterm_ends_watches_and_the_process_cleanly_and_stored_objects_remain(
-    tmp_path,
-) -> None:
+def test_sigterm_ends_watches_and_the_process_cleanly_and_stored_objects_remain(tmp_path) -> None:
     server = ServerProcess(tmp_path / "data")
     with server:
         made = server.request("POST", QUOTAS, a_quota(name="kept"))
@@ -145,8 +143,12 @@ def test_a_port_in_use_is_an_error_that_names_it_without_a_trace(tmp_path) -> No
         port = taken.getsockname()[1]
         ended = subprocess.run(
             [sys.executable, "-m", "quotaapi", "serve", "--secure-port", str(port), "--data-dir", tmp_path / "data"],
-            cwd=ROOT, capture_output=True, text=True, timeout=60, check=False,
-        )  # fmt: skip
+            cwd=ROOT,
+            capture_output=True,
+            text=True,
+            timeout=60,
+            check=False,
+        )
 
     assert ended.returncode == 1
     assert "cannot serve: " in ended.stderr

@@ -18,10 +18,7 @@ async def test_a_list_is_the_stored_bytes_joined(server) -> None:
     answer = await server.session.get(f"{GROUP_PATH}/quotas", params={"limit": "1"})
     found = await answer.json()
 
-    assert [found["kind"], [item["metadata"]["name"] for item in found["items"]]] == [
-        "QuotaList",
-        ["a"],
-    ]
+    assert [found["kind"], [item["metadata"]["name"] for item in found["items"]]] == ["QuotaList", ["a"]]
     assert found["metadata"].pop("continue")
     assert found["metadata"] == {
         "remainingItemCount": 1,
@@ -114,8 +111,7 @@ async def test_a_table_has_columns_and_a_row_for_each_object(server) -> None:
 
 
 @pytest.mark.parametrize(
-    ("include", "kind"),
-    [("Object", "Quota"), ("Metadata", "PartialObjectMetadata"), ("None", None)],
+    ("include", "kind"), [("Object", "Quota"), ("Metadata", "PartialObjectMetadata"), ("None", None)]
 )
 async def test_include_object_decides_what_a_table_row_contains(server, include, kind) -> None:
     await create(server)

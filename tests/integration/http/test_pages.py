@@ -34,10 +34,7 @@ async def test_a_client_that_prefers_aggregated_discovery_gets_the_plain_one(ser
 
     answer = await server.session.get("/apis", headers={"Accept": accept})
 
-    assert (answer.content_type, (await answer.json())["kind"]) == (
-        "application/json",
-        "APIGroupList",
-    )
+    assert (answer.content_type, (await answer.json())["kind"]) == ("application/json", "APIGroupList")
 
 
 @pytest.mark.parametrize(("path", "key"), [("/version", "gitVersion"), ("/api", "versions"), ("/", "paths")])

@@ -135,9 +135,7 @@ async def test_people_get_indented_json(server) -> None:
 
 async def test_retryable_refusals_say_when_to_come_again(server, monkeypatch) -> None:
     monkeypatch.setattr(
-        server.quotas.store,
-        "get",
-        AsyncMock(side_effect=errors.service_unavailable("etcd is away", 3)),
+        server.quotas.store, "get", AsyncMock(side_effect=errors.service_unavailable("etcd is away", 3))
     )
 
     answer = await server.session.get(f"{QUOTAS}/a")

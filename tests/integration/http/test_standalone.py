@@ -48,9 +48,7 @@ async def test_access_reviews_return_the_authorizers_decision(certificates: Path
 async def test_masters_may_everything(certificates: Path) -> None:
     async with http_server(certificates, authorizer=QuotasOnly()) as server:
         answer = await server.session.post(
-            ACCESS,
-            json=access(verb="get", resource="shoots"),
-            headers={"Authorization": "Bearer root-token"},
+            ACCESS, json=access(verb="get", resource="shoots"), headers={"Authorization": "Bearer root-token"}
         )
 
         assert (await answer.json())["status"] == {"allowed": True}
@@ -104,18 +102,12 @@ async def test_a_large_protobuf_body_is_decoded_in_a_thread(server, monkeypatch)
 
 async def test_a_question_in_protobuf_is_answered_in_json(server) -> None:
     answer = await server.session.post(
-        ACCESS,
-        data=a_protobuf_question(),
-        headers={"Content-Type": PROTOBUF, "Accept": f"{PROTOBUF},application/json"},
+        ACCESS, data=a_protobuf_question(), headers={"Content-Type": PROTOBUF, "Accept": f"{PROTOBUF},application/json"}
     )
 
     found = await answer.json()
     assert answer.status == 201, found
-    assert found["spec"]["resourceAttributes"] == {
-        "namespace": "ns",
-        "verb": "get",
-        "resource": "quotas",
-    }
+    assert found["spec"]["resourceAttributes"] == {"namespace": "ns", "verb": "get", "resource": "quotas"}
     assert found["status"] == {"allowed": True}
 
 

@@ -78,9 +78,7 @@ class LateClient:
                 said += piece
 
 
-async def test_a_late_handshake_is_served_while_the_server_writes_and_the_connection_ends(
-    server,
-) -> None:
+async def test_a_late_handshake_is_served_while_the_server_writes_and_the_connection_ends(server) -> None:
     late = LateClient(server)
     await late.begin()
 
@@ -91,9 +89,7 @@ async def test_a_late_handshake_is_served_while_the_server_writes_and_the_connec
     assert b"Connection: close\r\n" in said
 
 
-async def test_a_write_after_a_late_handshake_gets_a_503_once_the_server_stops_writing(
-    server,
-) -> None:
+async def test_a_write_after_a_late_handshake_gets_a_503_once_the_server_stops_writing(server) -> None:
     late = LateClient(server)
     await late.begin()
 

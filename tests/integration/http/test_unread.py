@@ -29,11 +29,7 @@ async def until_connections(server: HttpServer, count: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("path", "more"),
-    [
-        (QUOTAS, ""),
-        (f"{QUOTAS}?pretty=1", ""),
-        (QUOTAS, "Accept: application/json;as=Table;v=v1;g=meta.k8s.io\r\n"),
-    ],
+    [(QUOTAS, ""), (f"{QUOTAS}?pretty=1", ""), (QUOTAS, "Accept: application/json;as=Table;v=v1;g=meta.k8s.io\r\n")],
 )
 async def test_an_unread_list_holds_its_place_and_ends_with_its_time(certificates: Path, path: str, more: str) -> None:
     async with http_server(certificates, timeout_seconds=TIMEOUT_SECONDS) as server:
@@ -101,9 +97,7 @@ async def test_requests_that_follow_an_unread_answer_are_not_carried_out(certifi
 
 
 @pytest.mark.slow
-async def test_large_bodies_that_do_not_end_are_bounded_and_small_ones_come_through(
-    server: HttpServer,
-) -> None:
+async def test_large_bodies_that_do_not_end_are_bounded_and_small_ones_come_through(server: HttpServer) -> None:
     """Each sends two of three megabytes and then nothing."""
     writers = []
     head = (

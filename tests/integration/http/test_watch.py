@@ -105,9 +105,7 @@ async def test_without_a_version_the_state_comes_first(server, query) -> None:
     answer.close()
 
 
-async def test_a_change_that_leaves_or_enters_a_selector_is_a_deletion_or_an_addition(
-    server,
-) -> None:
+async def test_a_change_that_leaves_or_enters_a_selector_is_a_deletion_or_an_addition(server) -> None:
     await store(server, "a", on="1")
     answer = await open_watch(server, resourceVersion="2999", labelSelector="on=1")
     await store(server, "a", on="0")
@@ -122,10 +120,7 @@ async def test_a_change_that_leaves_or_enters_a_selector_is_a_deletion_or_an_add
 async def test_initial_events_end_with_the_bookmark_that_says_so(server) -> None:
     await store(server, "a")
     answer = await open_watch(
-        server,
-        sendInitialEvents="true",
-        resourceVersionMatch="NotOlderThan",
-        allowWatchBookmarks="true",
+        server, sendInitialEvents="true", resourceVersionMatch="NotOlderThan", allowWatchBookmarks="true"
     )
 
     lines = [codec.decode_json(line).value for line in await lines_of(answer, 2)]

@@ -20,12 +20,6 @@ def fake(tmp_path: Path) -> FakeKubeApiserver:
 async def metered(
     fake: FakeKubeApiserver, api: Api, server: ServerProcess, tmp_path: Path
 ) -> AsyncIterator[MeteredCluster]:
-    arguments = (
-        f"--kubeconfig={fake.kubeconfig}",
-        f"--quota-kubeconfig={server.data_dir / 'admin.kubeconfig'}",
-    )
-    async with (
-        fake.serving() as session,
-        MeteredCluster(Api(session), api, tmp_path, *arguments) as cluster,
-    ):
+    arguments = (f"--kubeconfig={fake.kubeconfig}", f"--quota-kubeconfig={server.data_dir / 'admin.kubeconfig'}")
+    async with fake.serving() as session, MeteredCluster(Api(session), api, tmp_path, *arguments) as cluster:
         yield cluster

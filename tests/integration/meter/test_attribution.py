@@ -6,9 +6,7 @@ from tests.helpers.objects.builders import a_core, a_pod
 from tests.helpers.waiting import until
 
 
-async def test_groups_follow_owners_and_labels_whatever_tenants_write(
-    metered: MeteredCluster,
-) -> None:
+async def test_groups_follow_owners_and_labels_whatever_tenants_write(metered: MeteredCluster) -> None:
     team = await metered.namespace({"requests.cpu": "10"})
     await metered.start_meter()
     await metered.enforce(labels=["example.com/team"])
@@ -18,13 +16,7 @@ async def test_groups_follow_owners_and_labels_whatever_tenants_write(
         ("odd", "K" * 999, "\x1b/" + "n" * 999, {"private": "yes"}),
     ):
         pod = a_pod(name, team, {"cpu": "1"})
-        reference = {
-            "apiVersion": "apps/v1",
-            "kind": kind,
-            "name": owner,
-            "uid": name,
-            "controller": True,
-        }
+        reference = {"apiVersion": "apps/v1", "kind": kind, "name": owner, "uid": name, "controller": True}
         pod["metadata"] |= {"labels": labels, "ownerReferences": [reference]}
         answer = await metered.kube.request("POST", f"/api/v1/namespaces/{team}/pods", pod)
         assert answer.status == 201, answer
@@ -43,10 +35,7 @@ async def test_groups_follow_owners_and_labels_whatever_tenants_write(
         assert (await metered.patch_pod(name, team, patch)).status == 200
     await until(is_relabelled)
 
-    assert await counts("workload") == {
-        f"{team}/Deployment/web": 2,
-        f"{team}/{'K' * 63}/__{'n' * 251}": 1,
-    }
+    assert await counts("workload") == {f"{team}/Deployment/web": 2, f"{team}/{'K' * 63}/__{'n' * 251}": 1}
     assert await counts("object-label:private") == await counts("creator") == {"": 3}
 
 

@@ -18,9 +18,7 @@ def server(tmp_path: Path) -> Iterator[ServerProcess]:
         yield process
 
 
-async def test_the_bound_refuses_new_pods_but_charges_those_that_exist(
-    metered: MeteredCluster,
-) -> None:
+async def test_the_bound_refuses_new_pods_but_charges_those_that_exist(metered: MeteredCluster) -> None:
     async def create_gated(namespace: str) -> list[int]:
         pods = [pod(f"gated-{number}", namespace, schedulingGates=GATES) for number in range(7)]
         return [(await create(metered, gated)).status for gated in pods]

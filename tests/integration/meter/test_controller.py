@@ -224,9 +224,7 @@ async def test_only_an_explicit_option_removes_the_finalizer(metered: MeteredClu
     assert (await api.request("GET", path)).status == 404
 
 
-async def test_a_restored_claim_is_refused_unless_the_meter_will_release_it(
-    metered: MeteredCluster,
-) -> None:
+async def test_a_restored_claim_is_refused_unless_the_meter_will_release_it(metered: MeteredCluster) -> None:
     shop, copy = [await metered.namespace({"pods": "5"}) for _ in range(2)]
     await metered.start_meter("--reservation-timeout=1s")
     await metered.enforce()
@@ -259,9 +257,7 @@ async def test_a_pod_keeps_its_gpus_until_the_schedulers_claim_has_taken_them_ov
     version = "resource.k8s.io/v1"
     monkeypatch.setitem(kube_apiserver.RESOURCES, "resourceclaims", kube_apiserver.Served(version, "ResourceClaim"))
     monkeypatch.setitem(
-        kube_apiserver.RESOURCES,
-        "deviceclasses",
-        kube_apiserver.Served(version, "DeviceClass", namespaced=False),
+        kube_apiserver.RESOURCES, "deviceclasses", kube_apiserver.Served(version, "DeviceClass", namespaced=False)
     )
     kube = scene.metered.kube
     device_class = a_core("DeviceClass", "gpu.nvidia.com", spec={"extendedResourceName": "nvidia.com/gpu"})

@@ -113,9 +113,7 @@ async def test_repeating_a_create_holds_up_neither_spending_nor_charge(
     fake.before_read = None
 
 
-async def test_invented_resources_displace_no_metric_that_is_charged(
-    metered: MeteredCluster,
-) -> None:
+async def test_invented_resources_displace_no_metric_that_is_charged(metered: MeteredCluster) -> None:
     async def is_full() -> bool:
         return len((await running(metered, team))["crowded"]) == 32
 
@@ -140,9 +138,7 @@ async def test_invented_resources_displace_no_metric_that_is_charged(
 
 
 @pytest.mark.slow
-async def test_no_pod_or_quota_makes_the_server_refuse_a_claim_for_a_pod_that_exists(
-    metered: MeteredCluster,
-) -> None:
+async def test_no_pod_or_quota_makes_the_server_refuse_a_claim_for_a_pod_that_exists(metered: MeteredCluster) -> None:
     """A single refused claim would make the Meter unready for everyone."""
     team = await metered.namespace({"pods": "0", "quotaclaims": "0"})
     invented = {f"a.example.com/n{number}": "1e999" for number in range(70)}
@@ -170,16 +166,13 @@ async def test_no_pod_or_quota_makes_the_server_refuse_a_claim_for_a_pod_that_ex
     assert (await metered.used(team))["pods"] == "1"
 
 
-async def test_slices_count_as_gpus_and_other_resources_are_reported(
-    metered: MeteredCluster,
-) -> None:
+async def test_slices_count_as_gpus_and_other_resources_are_reported(metered: MeteredCluster) -> None:
     team = await metered.namespace({"requests.nvidia.com/gpu": "8"})
     node = a_core("Node", "node", status={"capacity": {"vendor.example.com/fpga": "4"}})
     await metered.kube.request("POST", "/api/v1/nodes", node)
     await metered.start_meter()
     await metered.enforce(
-        prices=[{"metric": "requests.a.example.com/priced", "perHour": "0"}],
-        gpuWeights={"nvidia.com/gpu.shared": 0.25},
+        prices=[{"metric": "requests.a.example.com/priced", "perHour": "0"}], gpuWeights={"nvidia.com/gpu.shared": 0.25}
     )
     for requests in ({"nvidia.com/mig-7g.80gb": "16"}, {"nvidia.com/gpu.shared": "64"}):
         assert (await create(metered, a_pod("large", team, requests))).status == 403
@@ -199,9 +192,7 @@ async def test_slices_count_as_gpus_and_other_resources_are_reported(
     assert await metered.used(team) == {"requests.nvidia.com/gpu": "250m"}
 
 
-async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(
-    metered: MeteredCluster,
-) -> None:
+async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(metered: MeteredCluster) -> None:
     team = await metered.namespace({"pods": "10"})
     await metered.start_meter("--reservation-timeout=1h")
     await metered.enforce()
@@ -226,9 +217,7 @@ async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(
     assert (await create(metered, a_pod("web-0", team, {"memory": "1Gi"}))).status == 201
 
 
-async def test_deleting_a_referenced_object_before_the_start_does_not_make_a_pod_free(
-    metered: MeteredCluster,
-) -> None:
+async def test_deleting_a_referenced_object_before_the_start_does_not_make_a_pod_free(metered: MeteredCluster) -> None:
     team = await metered.namespace({"cost": "100"})
     await metered.start_meter()
     secrets = [{"apiVersion": "v1", "resource": "secrets"}]

@@ -72,9 +72,7 @@ async def test_a_meter_is_ready_if_all_clusters_that_report_are(api: Api) -> Non
     assert withdrawn == first
 
 
-async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follows(
-    api: Api,
-) -> None:
+async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follows(api: Api) -> None:
     """Helm and Flux wait while `status.observedGeneration` differs from `metadata.generation`."""
     await api.create(a_meter())
     for cluster in ("east", "west"):
@@ -85,11 +83,7 @@ async def test_the_status_of_a_changed_meter_is_behind_until_every_cluster_follo
     both = await report(api, "west", "True", observedGeneration=2)
 
     assert changed.body["metadata"]["generation"] == 2
-    assert [status["observedGeneration"] for status in (changed.body["status"], one, both)] == [
-        1,
-        1,
-        2,
-    ]
+    assert [status["observedGeneration"] for status in (changed.body["status"], one, both)] == [1, 1, 2]
 
 
 @pytest.mark.usefixtures("verified")
@@ -242,9 +236,7 @@ async def test_the_quota_of_the_guide_gets_no_warning(api: Api) -> None:
     assert (created.status, list(created.warnings)) == (201, [])
 
 
-async def test_the_budget_for_pods_of_the_guide_gets_no_warning_about_shoots_or_meters(
-    api: Api,
-) -> None:
+async def test_the_budget_for_pods_of_the_guide_gets_no_warning_about_shoots_or_meters(api: Api) -> None:
     meter, quota = yaml.safe_load_all(example("docs/tasks/budgets.md", "pods"))
     await api.have(meter)
 

@@ -22,9 +22,7 @@ CHARGES_PODS = [{"metrics": "podResources(object.spec.template.spec)"}]
 
 
 @pytest.mark.slow
-async def test_the_node_chooses_the_price_once_and_the_bill_lists_each_price(
-    metered: MeteredCluster,
-) -> None:
+async def test_the_node_chooses_the_price_once_and_the_bill_lists_each_price(metered: MeteredCluster) -> None:
     team = await metered.namespace({"cost": "11"})
 
     async def create(name: str, **spec: object) -> int:
@@ -113,9 +111,7 @@ async def check_line_items(metered: MeteredCluster, team: str) -> None:
         assert row["item"]["cluster"] == "local"
 
 
-async def test_a_namespace_without_a_quota_spends_its_cost_and_built_in_metrics(
-    metered: MeteredCluster,
-) -> None:
+async def test_a_namespace_without_a_quota_spends_its_cost_and_built_in_metrics(metered: MeteredCluster) -> None:
     team = await metered.namespace({})
     assert (await metered.api.request("DELETE", f"namespaces/{team}/quotas/quota")).status == 200
     await metered.start_meter()

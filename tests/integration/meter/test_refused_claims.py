@@ -32,9 +32,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
         yield process
 
 
-async def test_only_the_quotas_that_should_count_the_pod_are_not_enforced(
-    metered: MeteredCluster,
-) -> None:
+async def test_only_the_quotas_that_should_count_the_pod_are_not_enforced(metered: MeteredCluster) -> None:
     api = metered.api
     team, sibling, stranger = [await metered.namespace({"pods": "5"}) for _ in range(3)]
     both = {"key": "kubernetes.io/metadata.name", "operator": "In", "values": [team, sibling]}

@@ -136,9 +136,7 @@ async def test_the_emergency_switch_admits_pods_while_the_server_is_down(
     assert (await metered.create_pod("c", team)).status == 403
 
 
-async def test_an_absurd_amount_or_a_failing_expression_makes_no_pod_free(
-    metered: MeteredCluster,
-) -> None:
+async def test_an_absurd_amount_or_a_failing_expression_makes_no_pod_free(metered: MeteredCluster) -> None:
     team = await metered.namespace({"requests.cpu": "8", "requests.memory": "1Gi", "cost": "1"})
     await metered.start_meter()
     charge = {"metrics": "{'cost': podResources(object.spec)['requests.memory'] * 2}"}
@@ -153,9 +151,7 @@ async def test_an_absurd_amount_or_a_failing_expression_makes_no_pod_free(
     await metered.until_used(team, used)
 
 
-async def test_large_referenced_objects_set_prices_but_take_no_memory(
-    metered: MeteredCluster,
-) -> None:
+async def test_large_referenced_objects_set_prices_but_take_no_memory(metered: MeteredCluster) -> None:
     team = await metered.namespace({"example.com/size": "5"})
     meter = await metered.start_meter()
     secrets = [{"apiVersion": "v1", "resource": "secrets"}]
@@ -240,9 +236,7 @@ async def test_a_namespace_that_joins_stops_increases_on_its_quotas_until_it_is_
     assert [(await metered.create_pod(name, sibling)).status for name in "ab"] == [201, 403]
 
 
-async def test_a_steady_stream_of_new_pods_does_not_keep_a_meter_from_becoming_ready(
-    metered: MeteredCluster,
-) -> None:
+async def test_a_steady_stream_of_new_pods_does_not_keep_a_meter_from_becoming_ready(metered: MeteredCluster) -> None:
     team = await metered.namespace({"pods": "9999"})
     await metered.start_meter()
     await metered.api.have(a_meter(action="Observe"))
@@ -321,11 +315,7 @@ async def test_a_server_that_outlives_a_restore_admits_nothing_to_a_full_quota(
     for name in "abc":
         assert (await metered.create_pod(name, team)).status == 201
     reservation = (await metered.api.items("QuotaClaim", team))[0]
-    reservation["metadata"] = {
-        "name": "next",
-        "namespace": team,
-        "finalizers": reservation["metadata"]["finalizers"],
-    }
+    reservation["metadata"] = {"name": "next", "namespace": team, "finalizers": reservation["metadata"]["finalizers"]}
 
     async def has_reloaded() -> bool:
         quota = await metered.api.get("Quota", team, "quota")

@@ -71,14 +71,7 @@ def old_certificate(data_dir: Path) -> Sequence[str]:
     private = data_dir.with_name("old.key")
     cert.write_bytes(pair.cert_pem)
     private.write_bytes(pair.key_pem)
-    return (
-        "--tls-cert-file",
-        str(cert),
-        "--tls-private-key-file",
-        str(private),
-        "--client-ca-file",
-        str(cert),
-    )
+    return ("--tls-cert-file", str(cert), "--tls-private-key-file", str(private), "--client-ca-file", str(cert))
 
 
 def call_etcd(url: str, method: str, **body: Any) -> requests.Response:

@@ -69,10 +69,7 @@ async def prometheus(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[
         session = await ending.enter_async_context(server.client())
         fake = FakeKubeApiserver(directory)
         kube = Api(await ending.enter_async_context(fake.serving()))
-        arguments = (
-            f"--kubeconfig={fake.kubeconfig}",
-            f"--quota-kubeconfig={server.data_dir / 'admin.kubeconfig'}",
-        )
+        arguments = (f"--kubeconfig={fake.kubeconfig}", f"--quota-kubeconfig={server.data_dir / 'admin.kubeconfig'}")
         metered = await ending.enter_async_context(MeteredCluster(kube, Api(session), directory, *arguments))
         team = await metered.namespace({"pods": "10"})
         await metered.create_pod("earlier", team)

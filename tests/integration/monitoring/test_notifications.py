@@ -84,10 +84,7 @@ class Inbox:
 @asynccontextmanager
 async def alertmanager(directory: Path, inbox: Inbox) -> AsyncIterator[int]:
     """Runs the shipped configuration, without its delays and with `inbox` for all services. Yields the port."""
-    async with (
-        await asyncio.start_server(inbox.smtp, "127.0.0.1", 0) as smtp,
-        RawTestServer(inbox.http) as http,
-    ):
+    async with await asyncio.start_server(inbox.smtp, "127.0.0.1", 0) as smtp, RawTestServer(inbox.http) as http:
         settings = yaml.safe_load(RULES.with_name("alertmanager.yaml").read_text())
         settings["global"] |= {
             "smtp_smarthost": f"127.0.0.1:{smtp.sockets[0].getsockname()[1]}",

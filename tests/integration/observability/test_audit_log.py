@@ -148,9 +148,7 @@ async def test_requests_go_on_when_the_disk_is_full(tmp_path) -> None:
             while True:  # until the log has given up the events
                 async with session.get("/metrics") as response:
                     lost = re.search(
-                        r'^apiserver_audit_error_total{plugin="log"} (.+)$',
-                        await response.text(),
-                        re.MULTILINE,
+                        r'^apiserver_audit_error_total{plugin="log"} (.+)$', await response.text(), re.MULTILINE
                     )
                 if lost is not None and float(lost[1]) == 21:
                     break

@@ -70,12 +70,16 @@ async def test_a_create_continues_the_trace_of_its_caller(tmp_path, received) ->
     (whole,) = (span for span in spans if span.parent_span_id.hex() == CALLER)
     assert whole.name == ("POST /apis/garden.sapcloud.io/v1beta1/namespaces/{:namespace}/shoots")
     steps = sorted(
-        (span for span in spans if span.parent_span_id == whole.span_id),
-        key=lambda span: span.start_time_unix_nano,
+        (span for span in spans if span.parent_span_id == whole.span_id), key=lambda span: span.start_time_unix_nano
     )
     assert [step.name for step in steps] == [
-        "filters", "decoding", "admission", "wait for the batch", "transaction", "response",
-    ]  # fmt: skip
+        "filters",
+        "decoding",
+        "admission",
+        "wait for the batch",
+        "transaction",
+        "response",
+    ]
     times = [time for step in steps for time in (step.start_time_unix_nano, step.end_time_unix_nano)]
     assert times == sorted(times)
     assert (times[0], times[-1]) == (whole.start_time_unix_nano, whole.end_time_unix_nano)

@@ -15,10 +15,7 @@ async def have_two_namespaces(api: Api) -> None:
         a_quota(name="project", scope="project", metrics={"cpu": "10"}),
     )
     for namespace in (ONE, TWO):
-        await api.have(
-            a_binding(namespace=namespace, quotas=["account", "project"]),
-            a_shoot(namespace=namespace),
-        )
+        await api.have(a_binding(namespace=namespace, quotas=["account", "project"]), a_shoot(namespace=namespace))
 
 
 async def test_limits_and_usage_follow_every_write(api: Api) -> None:
@@ -65,9 +62,7 @@ async def test_only_get_and_list_are_allowed(api: Api) -> None:
         assert (await api.request(method, where, body)).status == 405, (method, where)
 
 
-async def test_a_stand_alone_server_lists_the_quota_of_a_namespace_in_which_nothing_is_charged(
-    api: Api,
-) -> None:
+async def test_a_stand_alone_server_lists_the_quota_of_a_namespace_in_which_nothing_is_charged(api: Api) -> None:
     by_name = {"kubernetes.io/metadata.name": "fresh"}
     await api.have(a_quota(name="team", scope="shared", metrics={"pods": "3"}, selects=by_name))
 

@@ -22,12 +22,7 @@ def a_parent(**budget: str) -> Object:
 
 def a_child(name: str, scope: str, gpus: int) -> Object:
     return a_quota(
-        namespace="research",
-        name=name,
-        scope=scope,
-        metrics={"gpu": str(gpus)},
-        selects={},
-        parent="platform/research",
+        namespace="research", name=name, scope=scope, metrics={"gpu": str(gpus)}, selects={}, parent="platform/research"
     )
 
 
@@ -62,12 +57,7 @@ async def test_the_warning_about_a_grant_and_the_report_have_the_same_sums(api: 
         "vision": [gpus | {"hard": "4"}],
     }
     (of_user,) = (await api.request("GET", "namespaces/a/usagereports?groupBy=quota")).body["items"]
-    assert {field for row in of_user["rows"] for field in row} == {
-        "name",
-        "used",
-        "running",
-        "pending",
-    }
+    assert {field for row in of_user["rows"] for field in row} == {"name", "used", "running", "pending"}
 
 
 @pytest.mark.parametrize("has_budget", [False, True])
@@ -90,11 +80,7 @@ async def test_deleting_a_quota_warns_of_its_children_and_its_budget(
 
 @pytest.mark.parametrize(
     ("budget", "removed"),
-    [
-        (None, ["cpu, gpu"]),
-        ({"metrics": {"cpu": None}}, ["cpu"]),
-        ({"metrics": {"gpu": None, "gpus": "50"}}, []),
-    ],
+    [(None, ["cpu, gpu"]), ({"metrics": {"cpu": None}}, ["cpu"]), ({"metrics": {"gpu": None, "gpus": "50"}}, [])],
 )
 async def test_removing_a_budget_gets_a_warning(api: Api, budget, removed: list[str]) -> None:
     await api.have(a_parent(cpu="100", gpu="100"))

@@ -101,10 +101,7 @@ async def test_a_quota_keeps_its_spending_and_grants_and_each_parent_sees_only_i
     await until(has_all_refusals)
     assert len(await billed_days(api, "teams")) == 4
     for read in (billed_days, refused_days):
-        assert [await read(api, "sales"), await read(api, "research")] == [
-            ["2026-03-03"],
-            ["2026-03-04"],
-        ]
+        assert [await read(api, "sales"), await read(api, "research")] == [["2026-03-03"], ["2026-03-04"]]
 
 
 async def test_simultaneous_moves_never_form_a_cycle(installation: TimedInstallation) -> None:

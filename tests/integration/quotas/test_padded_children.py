@@ -24,11 +24,7 @@ from tests.helpers.server.process import ServerProcess
 NAMESPACE = "garden-trial"
 NAMES = [f"example.com/{number:050}" for number in range(50)]
 PADDING: Object = {
-    "metadata": {
-        "annotations": {"padding": "x" * 5000},
-        "labels": dict.fromkeys(NAMES, ""),
-        "finalizers": NAMES[:20],
-    },
+    "metadata": {"annotations": {"padding": "x" * 5000}, "labels": dict.fromkeys(NAMES, ""), "finalizers": NAMES[:20]},
     "spec": {
         "contact": "x" * 200,
         "namespaceSelector": {"matchExpressions": [{"key": name, "operator": "DoesNotExist"} for name in NAMES[:5]]},

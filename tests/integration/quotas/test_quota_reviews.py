@@ -12,15 +12,7 @@ import pytest_asyncio
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.etcd.inspection import fingerprint
 from tests.helpers.objects.builders import a_binding, a_shoot, a_worker, an_object
-from tests.helpers.objects.review_cases import (
-    NAMESPACE,
-    WORLD,
-    Cases,
-    check_verdict,
-    review,
-    try_largest,
-    write,
-)
+from tests.helpers.objects.review_cases import NAMESPACE, WORLD, Cases, check_verdict, review, try_largest, write
 
 CASES = 150
 CONCURRENT_CASES = 400

@@ -36,12 +36,7 @@ async def test_the_documented_example_shows_the_three_largest_workloads(api: Api
 
 @pytest.mark.parametrize(
     ("subresource", "kind"),
-    [
-        ("usage", "UsageReportList"),
-        ("bill", "BillList"),
-        ("refusals", "RefusalList"),
-        ("requests", "QuotaRequestList"),
-    ],
+    [("usage", "UsageReportList"), ("bill", "BillList"), ("refusals", "RefusalList"), ("requests", "QuotaRequestList")],
 )
 async def test_a_quotas_subresources_are_served_like_any_kind(api: Api, subresource: str, kind: str) -> None:
     await api.have(a_quota(scope="project"), a_binding(quotas=["quota"]), a_request(metrics={"cpu": "1"}))

@@ -47,22 +47,14 @@ BODIES = {
     "very large": (encode(a_quota() | {"more": "x" * (8 << 20)}), JSON, {400, 413}),
     "another kind": (quota_text(Quota='"Shoot"'), JSON, {422}),
     "an unknown kind": (quota_text(Quota='"Nope"'), JSON, {422}),
-    "another version": (
-        quota_text(**{"garden.sapcloud.io/v1beta1": '"garden.sapcloud.io/v1"'}),
-        JSON,
-        {400},
-    ),
+    "another version": (quota_text(**{"garden.sapcloud.io/v1beta1": '"garden.sapcloud.io/v1"'}), JSON, {400}),
     "another namespace": (encode(a_quota(namespace="garden-other")), JSON, {400}),
     "metadata is text": (
         b'{"apiVersion":"garden.sapcloud.io/v1beta1","kind":"Quota","metadata":"x"}',
         JSON,
         {400, 422},
     ),
-    "no metadata": (
-        b'{"apiVersion":"garden.sapcloud.io/v1beta1","kind":"Quota"}',
-        JSON,
-        {400, 422},
-    ),
+    "no metadata": (b'{"apiVersion":"garden.sapcloud.io/v1beta1","kind":"Quota"}', JSON, {400, 422}),
     "protobuf": (b"k8s\x00\x00", "application/vnd.kubernetes.protobuf", {415}),
     "a form": (b"a=b", "application/x-www-form-urlencoded", {415}),
     "no media type at all": (encode(a_quota()), "nonsense", {415}),
@@ -157,11 +149,7 @@ def stored_nothing(server: ServerProcess, etcd_url: str) -> Iterator[None]:
 
 @pytest.fixture(scope="module")
 def _stage(server: ServerProcess) -> None:
-    for obj in (
-        a_profile(),
-        a_quota(name="stage"),
-        a_binding(name="binding", quotas=["stage"]),
-    ):
+    for obj in (a_profile(), a_quota(name="stage"), a_binding(name="binding", quotas=["stage"])):
         assert server.request("POST", path_of(obj), obj).status_code == 201
 
 
@@ -255,8 +243,11 @@ PATCHES = [
     ("application/json-patch+json", b'[{"op": "test", "path": "/kind", "value": "x"}]', {422}),
     ("application/json-patch+json", b'[{"op": "remove", "path": ""}]', {400, 422}),
     ("application/json-patch+json", b'[{"op": "add", "path": "/metadata/name", "value": "x"}]', {400, 422}),
-    ("application/json-patch+json", b"[" + b'{"op":"add","path":"/spec/x","value":1},' * 20_000 + b"{}]",
-     {400, 413, 422}),
+    (
+        "application/json-patch+json",
+        b"[" + b'{"op":"add","path":"/spec/x","value":1},' * 20_000 + b"{}]",
+        {400, 413, 422},
+    ),
     ("application/merge-patch+json", b"[]", {400, 422}),
     ("application/merge-patch+json", b"nope", {400}),
     ("application/merge-patch+json", b'{"metadata": {"namespace": "garden-dev"}}', {400, 422}),
@@ -264,7 +255,7 @@ PATCHES = [
     ("application/merge-patch+json", b'{"spec": null}', {422}),
     ("application/merge-patch+json", b'{"spec": {"scope": "project"}}', {422}),
     ("text/plain", b"{}", {415}),
-]  # fmt: skip
+]
 
 
 @pytest.mark.usefixtures("_stage", "stored_nothing")

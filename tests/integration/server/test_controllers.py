@@ -79,8 +79,7 @@ async def test_new_prices_are_charged_at_once_and_exactly_under_load(tmp_path: P
             await burst(apis, (a_shoot(name=f"old-{n}") for n in range(300)))
 
             answers, _ = await asyncio.gather(
-                burst(apis, (a_shoot(name=f"new-{n}") for n in range(300)), clients=20),
-                set_prices(apis[0], dearer),
+                burst(apis, (a_shoot(name=f"new-{n}") for n in range(300)), clients=20), set_prices(apis[0], dearer)
             )
 
             assert len(split(answers)[0]) == 300

@@ -43,10 +43,7 @@ async def test_the_namespace_may_be_left_to_the_path(api: Api) -> None:
     ("spec", "fault"),
     [
         ({}, "spec.metrics: Required value"),
-        (
-            {"metrics": {"cpu": None}},
-            "use 0 to allow none, or omit the metric to leave it unlimited",
-        ),
+        ({"metrics": {"cpu": None}}, "use 0 to allow none, or omit the metric to leave it unlimited"),
         ({"metrics": {"nodes": "1"}}, 'Unsupported value: "nodes"'),
         ({"metrics": {}, "clusterLifetimeDays": 0}, "spec.clusterLifetimeDays: Invalid value: 0"),
     ],
@@ -80,10 +77,7 @@ async def test_no_kind_is_in_the_category_all(api: Api) -> None:
 
 async def test_the_columns_of_shoots(server: ServerProcess) -> None:
     accept = "application/json;as=Table;g=meta.k8s.io;v=v1"
-    async with (
-        server.client() as session,
-        session.get(f"{GROUP_PATH}/shoots", headers={"Accept": accept}) as answer,
-    ):
+    async with server.client() as session, session.get(f"{GROUP_PATH}/shoots", headers={"Accept": accept}) as answer:
         columns = (await answer.json())["columnDefinitions"]
     shown = [column["name"] for column in columns if column["priority"] == 0]
     hidden = [column["name"] for column in columns if column["priority"] == 1]
@@ -112,11 +106,7 @@ async def test_what_quotas_do_not_count_is_stored_as_it_comes(api: Api) -> None:
     shoot["spec"]["cloud"] |= {"region": "nowhere", "seed": "none"}
     shoot["spec"]["cloud"]["aws"] |= {"zones": ["z9"], "networks": {"nodes": "no range"}}
     shoot["spec"]["kubernetes"]["version"] = "99.0"
-    beside = {
-        "dns": {"domain": "..."},
-        "backup": {"schedule": "never"},
-        "maintenance": {"timeWindow": {"begin": "x"}},
-    }
+    beside = {"dns": {"domain": "..."}, "backup": {"schedule": "never"}, "maintenance": {"timeWindow": {"begin": "x"}}}
     shoot["spec"] |= beside
     created = (await api.create(shoot)).body
     assert {key: created["spec"].get(key) for key in beside} == beside

@@ -31,10 +31,7 @@ SHOOTS = 600
 def born(days_ago: float, *, name: str, finalizers: tuple[str, ...] = ()) -> Object:
     shoot = a_shoot(name=name)
     moment = datetime.now(UTC) - timedelta(days=days_ago)
-    shoot["metadata"] |= {
-        "annotations": {CREATION_TIME: format_rfc3339(moment)},
-        "finalizers": list(finalizers),
-    }
+    shoot["metadata"] |= {"annotations": {CREATION_TIME: format_rfc3339(moment)}, "finalizers": list(finalizers)}
     return shoot
 
 
@@ -128,9 +125,7 @@ async def test_a_shorter_lifetime_reaches_every_cluster_although_the_leader_dies
         async with two.client() as second:
             api = Api(second)
             await api.have(
-                a_profile(),
-                a_quota(name="quota", metrics={"cpu": "10k"}),
-                a_binding(name="binding", quotas=["quota"]),
+                a_profile(), a_quota(name="quota", metrics={"cpu": "10k"}), a_binding(name="binding", quotas=["quota"])
             )
             clusters = [born(0 if n % 3 else 30, name=f"shoot-{n}") for n in range(SHOOTS)]
             assert len(split(await burst([api], clusters))[0]) == SHOOTS
@@ -215,9 +210,7 @@ async def expirations(api: Api) -> dict[int, datetime]:
     }
 
 
-async def test_a_shoot_stays_writable_when_its_expiration_takes_its_annotations_over_the_limit(
-    api: Api,
-) -> None:
+async def test_a_shoot_stays_writable_when_its_expiration_takes_its_annotations_over_the_limit(api: Api) -> None:
     shoot = a_shoot(name="full")
     where = ("Shoot", "garden-dev", "full")
     await api.have(a_profile(), a_quota(), a_binding(quotas=["quota"]), shoot)

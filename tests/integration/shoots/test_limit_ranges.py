@@ -59,9 +59,7 @@ async def test_a_default_that_conflicts_is_told_as_the_range_s(api: Api) -> None
     assert mentions(cause["message"], 2, "autoScalerMin", 5, "default", f"{RANGE}/small")
 
 
-async def test_a_default_that_a_quota_or_a_profile_does_not_allow_is_told_as_the_range_s(
-    api: Api,
-) -> None:
+async def test_a_default_that_a_quota_or_a_profile_does_not_allow_is_told_as_the_range_s(api: Api) -> None:
     await prepare(api, machineTypes=["large"])
     shoot = a_shoot(workers=[open_worker("machineType")])
 
@@ -115,10 +113,7 @@ async def test_ranges_that_contradict_each_other_are_stored_with_a_warning(api: 
     await api.have(a_range("least", workers(min="5")))
     most = a_range("most", workers(max="3"))
 
-    async with (
-        server.client() as session,
-        session.post(f"{GROUP_PATH}/{path_of(most)}", json=most) as answer,
-    ):
+    async with server.client() as session, session.post(f"{GROUP_PATH}/{path_of(most)}", json=most) as answer:
         assert answer.status == 201
         [warning] = answer.headers.getall("Warning")
         assert mentions(warning, f"{RANGE}/least", "machines", "Worker", "min", 5, "max", 3)

@@ -32,24 +32,12 @@ QUOTA_OWNER = "operator@finance"
 
 
 def a_team_quota(name: str, namespace: str, parent: str | None = None, **selects: str) -> Object:
-    return a_quota(
-        name=name,
-        namespace=namespace,
-        scope="shared",
-        metrics={GPU: "100"},
-        selects=selects,
-        parent=parent,
-    )
+    return a_quota(name=name, namespace=namespace, scope="shared", metrics={GPU: "100"}, selects=selects, parent=parent)
 
 
 def a_running_workload(namespace: str) -> Object:
     size = str(HOURLY[namespace])
-    reference = {
-        "resource": "pods",
-        "namespace": namespace,
-        "name": "train",
-        "workload": "Job/train",
-    }
+    reference = {"resource": "pods", "namespace": namespace, "name": "train", "workload": "Job/train"}
     metrics = {"cost": size, GPU: size}
     return a_claim("train", metrics, namespace=namespace, binding=None, objectRef=reference)
 
@@ -126,7 +114,7 @@ def test_a_correction_is_a_row_of_its_own_in_the_report_and_its_csv(site) -> Non
         ("By department", {"research": "1,200.00", "(no department)": "240.00", "Total": "1,420.00"}),
         ("By quota", {"finance/research": "1,200.00", "research-leads/vision": "720.00", "(no quota)": "240.00"}),
     ],
-)  # fmt: skip
+)
 def test_a_report_is_grouped_by_a_billing_label_or_by_quota(site, choice, expected) -> None:
     page = Reader(site.url, ADMIN, "/bill")
 
@@ -182,16 +170,12 @@ def test_three_clicks_show_a_month_by_department(site) -> None:
     for control in ("Bill", "By department", "Last month"):
         page.press(control)
 
-    assert dict(parse_qsl(urlsplit(page.url).query)) == {
-        "by": "label:department",
-        "month": "2090-11",
-    }
+    assert dict(parse_qsl(urlsplit(page.url).query)) == {"by": "label:department", "month": "2090-11"}
 
 
 @pytest.mark.parametrize(
-    "query",
-    ["by=colour", "label=team", "within=ada", "quota=research", "within=workload=&by=quota"],
-)  # fmt: skip
+    "query", ["by=colour", "label=team", "within=ada", "quota=research", "within=workload=&by=quota"]
+)
 def test_a_filter_is_never_silently_ignored(site, query: str) -> None:
     assert Reader(site.url, ADMIN, f"/usage?{query}").status in (400, 404)
 

@@ -45,11 +45,7 @@ def spec_of(site: Installation, team: str) -> Object:
 
 def add_team(site: Installation, team: str, action: str) -> None:
     quota = a_quota(
-        name=team,
-        namespace="platform",
-        scope="shared",
-        metrics={GPU: "8", "cost": "100"},
-        selects={"team": team},
+        name=team, namespace="platform", scope="shared", metrics={GPU: "8", "cost": "100"}, selects={"team": team}
     )
     quota["spec"] |= {"action": action, "budget": {"metrics": {"cost": "500"}, "period": "Week"}}
     running = (a_pod(f"{team}-a", "train", 2, 3), a_pod(f"{team}-b", "serve", 1, 1))
@@ -70,11 +66,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
             add_team(site, team, action)
         site.have(
             a_quota(
-                name="each",
-                namespace="platform",
-                scope="project",
-                metrics={"cost": "50"},
-                selects={"team": "edited"},
+                name="each", namespace="platform", scope="project", metrics={"cost": "50"}, selects={"team": "edited"}
             )
         )
         clock.set(datetime(2090, 12, 13, 12, tzinfo=UTC))
@@ -267,18 +259,14 @@ def test_the_pods_with_a_notice_are_listed_with_the_earliest_first(site) -> None
         rows = rows_in(Reader(site.url, site.user(user), path), "evictions")
         return [(row[0].partition("Job/")[0], row[-1].split()[-2]) for row in rows]
 
-    assert evictions(ADMIN, "/quotas/platform/evicted") == [
-        ("serve", "13:00"),
-        ("train", "14:00"),
-    ]
+    assert evictions(ADMIN, "/quotas/platform/evicted") == [("serve", "13:00"), ("train", "14:00")]
     assert evictions("view@evicted-a", "/namespaces/evicted-a") == [("train", "14:00")]
     assert Reader(site.url, ADMIN, "/quotas/platform/steady").page.find(".//*[@id='evictions']") is None
 
 
 @pytest.mark.usefixtures("_notices")
 @pytest.mark.parametrize(
-    ("user", "home", "pods", "hour"),
-    [(ADMIN, "", "2 pods", 13), ("view@evicted-a", "evicted-a", "1 pod", 14)],
+    ("user", "home", "pods", "hour"), [(ADMIN, "", "2 pods", 13), ("view@evicted-a", "evicted-a", "1 pod", 14)]
 )
 def test_upcoming_evictions_are_the_first_thing_that_needs_attention(site, user, home, pods, hour) -> None:
     page = Reader(site.url, site.user(user), f"/?namespace={home}")

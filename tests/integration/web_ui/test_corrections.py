@@ -71,11 +71,7 @@ def test_three_clicks_credit_a_team_after_showing_the_spending_of_the_day(site, 
     page.press(CONFIRM)
 
     (spec,) = stored(site, reason)
-    assert (spec["namespace"], spec["date"], spec["metrics"]) == (
-        "vision",
-        "2090-12-10",
-        {"cost": "-20.50"},
-    )
+    assert (spec["namespace"], spec["date"], spec["metrics"]) == ("vision", "2090-12-10", {"cost": "-20.50"})
     assert [row["Cost"] for row in page.rows() if reason in row["Day"]] == ["-20.50"]
     assert page.clicks == 3
 
@@ -156,12 +152,7 @@ def test_a_wrong_amount_is_marked_beside_the_spending_of_the_day(site, reason, a
 
 def test_only_those_who_may_create_corrections_get_the_form(site) -> None:
     user = site.user("edit@vision")
-    form = {
-        "spec.namespace": "vision",
-        "spec.date": "2090-12-06",
-        "spec.metrics": "1",
-        "spec.reason": "Please.",
-    }
+    form = {"spec.namespace": "vision", "spec.date": "2090-12-06", "spec.metrics": "1", "spec.reason": "Please."}
 
     bill = fetch("GET", f"{site.url}/bill?namespace=vision", user)
     sent = fetch("POST", f"{site.url}/bill/correction", user, data=form, headers={"Origin": site.url})
@@ -182,13 +173,7 @@ def test_a_month_that_has_only_a_credit_is_shown_with_a_negative_total(tmp_path:
             "POST", "corrections", a_correction("credit", "vision", "2090-11", {"cost": "-500"})
         ).raise_for_status()
 
-        for path in (
-            "/",
-            "/bill",
-            "/bill?by=quota",
-            "/bill?namespace=vision",
-            "/bill?quota=garden-trial/all",
-        ):
+        for path in ("/", "/bill", "/bill?by=quota", "/bill?namespace=vision", "/bill?quota=garden-trial/all"):
             page = Reader(site.url, ADMIN, path)
             assert (page.status, "-500" in page.text()) == (200, True), path
         november = Reader(site.url, ADMIN, "/bill?month=2090-11")

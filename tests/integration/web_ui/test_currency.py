@@ -18,12 +18,7 @@ def test_clients_learn_the_currency_from_the_api(tmp_path: Path, capsys: pytest.
     quota["spec"]["budget"] = {"metrics": {"cost": "5000"}}
     with installed(tmp_path, arguments=["--currency=EUR"]) as site:
         binding = a_binding(namespace="blue", quotas=["total"])
-        site.have(
-            a_priced_profile(small="0.5", gp2="0"),
-            quota,
-            binding,
-            a_shoot(name="dev", namespace="blue"),
-        )
+        site.have(a_priced_profile(small="0.5", gp2="0"), quota, binding, a_shoot(name="dev", namespace="blue"))
 
         [applied] = site.api("GET", "namespaces/blue/appliedquotas").json()["items"]
         report = site.api("GET", "namespaces/garden-trial/quotas/total/usage").json()["items"][0]

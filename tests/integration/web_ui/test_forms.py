@@ -6,22 +6,8 @@ import re
 import pytest
 
 from tests.helpers.facts import mentions, numbers_in
-from tests.helpers.objects.builders import (
-    MACHINES,
-    a_binding,
-    a_profile,
-    a_quota,
-)
-from tests.helpers.ui.form_setup import (
-    admin,
-    ask,
-    home,
-    items,
-    namespace,
-    team,
-    unchanged,
-    user_view,
-)
+from tests.helpers.objects.builders import MACHINES, a_binding, a_profile, a_quota
+from tests.helpers.ui.form_setup import admin, ask, home, items, namespace, team, unchanged, user_view
 from tests.helpers.ui.installation import ADMIN, OPERATOR
 from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
 from tests.helpers.ui.reader import Reader
@@ -43,10 +29,7 @@ def test_a_user_reads_one_amount_one_lifetime_and_the_end_of_a_grant(site, home,
     page = user_view(site, namespace)
 
     tiles = page.tiles()
-    assert [(title, tile.amount) for title, tile in tiles.items()] == [
-        ("CPUs", "16 left"),
-        ("GPUs", "1 left"),
-    ]
+    assert [(title, tile.amount) for title, tile in tiles.items()] == [("CPUs", "16 left"), ("GPUs", "1 left")]
     assert mentions(tiles["CPUs"].text, f"{home}/share")
     assert mentions(tiles["GPUs"].text, f"{home}/total")
     lifetime, grant = page.texts(".terms dd")
@@ -84,15 +67,7 @@ def test_an_admin_sees_that_the_total_is_too_small_and_grants_half(site, home, n
 
 def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(site, home, capsys) -> None:
     site.cluster.add_namespace(team := f"s{home}", labels={"team": team})
-    site.have(
-        a_quota(
-            name="all",
-            namespace=home,
-            scope="shared",
-            metrics={"pods": "5"},
-            selects={"team": team},
-        )
-    )
+    site.have(a_quota(name="all", namespace=home, scope="shared", metrics={"pods": "5"}, selects={"team": team}))
     page = user_view(site, team)
     page.press(f"Request more of {home}/all")
     page.fill({"pods": "2", "Reason": "a workshop"})
@@ -127,11 +102,7 @@ def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_p
 
 
 def test_an_admin_grants_a_part_of_a_budget(site, home, namespace) -> None:
-    site.api(
-        "PATCH",
-        f"namespaces/{home}/quotas/share",
-        {"spec": {"budget": {"metrics": {"gpu": "100"}}}},
-    )
+    site.api("PATCH", f"namespaces/{home}/quotas/share", {"spec": {"budget": {"metrics": {"gpu": "100"}}}})
     ask(site, namespace, home, budget={"metrics": {"gpu": "50"}})
     page = Reader(site.url, ADMIN, f"/requests/{namespace}/more")
 
@@ -143,9 +114,7 @@ def test_an_admin_grants_a_part_of_a_budget(site, home, namespace) -> None:
 
 def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, namespace) -> None:
     site.api(
-        "PATCH",
-        f"namespaces/{home}/quotas/share",
-        {"spec": {"budget": {"metrics": {"cpu": "1n"}, "period": "Once"}}},
+        "PATCH", f"namespaces/{home}/quotas/share", {"spec": {"budget": {"metrics": {"cpu": "1n"}, "period": "Once"}}}
     )
     spent = ("CPU budget", f"{home}/share", "spent", "not renew")
     asyncio.run(until(lambda: user_view(site, namespace).texts(ERROR), in_thread=True))
@@ -213,8 +182,7 @@ def test_plain_amounts_that_do_not_fit_lead_to_one_request_however_often_it_is_s
 
 
 @pytest.mark.parametrize(
-    ("ticked", "quotas"),
-    [({}, ["share", "total"]), ({"Also count against the account's total": ""}, ["share"])],
+    ("ticked", "quotas"), [({}, ["share", "total"]), ({"Also count against the account's total": ""}, ["share"])]
 )
 def test_a_new_namespace_gets_the_accounts_total_unless_it_is_cleared(site, home, namespace, ticked, quotas) -> None:
     site.cluster.add_namespace(new := f"n{home}")
@@ -236,10 +204,7 @@ def test_pickers_are_text_fields_for_someone_who_may_not_list_their_choices(site
     path = f"/quotas/{home}/share/bind"
     with_right, without = (Reader(site.url, site.user(user), path) for user in (ADMIN, OPERATOR))
 
-    assert (with_right.control("Account").tag, with_right.choices("Account")) == (
-        "select",
-        ["account", "unused"],
-    )
+    assert (with_right.control("Account").tag, with_right.choices("Account")) == ("select", ["account", "unused"])
     assert (without.control("Account").tag, without.choices("Account")) == ("input", ["account"])
     assert without.choices("Bind to namespace") == []
 
@@ -344,11 +309,7 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
         "new": ("/quotas/new-for-account", quota, "Create"),
         "team": ("/quotas/new", quota | {LABELS: "*"}, "Continue"),
         "bind": (f"/quotas/{home}/share/bind", {"Bind to namespace": home}, "Bind"),
-        "ask": (
-            f"/namespaces/{namespace}/ask?quota={home}/share",
-            {"cpu": "1", "Reason": "x"},
-            "Send the request",
-        ),
+        "ask": (f"/namespaces/{namespace}/ask?quota={home}/share", {"cpu": "1", "Reason": "x"}, "Send the request"),
         "decide": (f"/requests/{namespace}/more", {}, "Grant"),
         "fit": (f"/namespaces/{namespace}/fit", {}, "Check the manifest"),
         "amounts": (f"/namespaces/{namespace}/fit-amounts", {}, "Check"),

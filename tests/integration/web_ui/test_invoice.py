@@ -99,18 +99,14 @@ def test_a_printed_invoice_has_a_real_table_dark_text_and_no_controls(site, brow
     browser.devtools("Emulation.setEmulatedMedia", media="print", features=dark)
 
     style = "return getComputedStyle(document.querySelector('#items tbody tr'))[arguments[0]]"
-    assert [browser.run(style, name) for name in ("display", "colorScheme")] == [
-        "table-row",
-        "light",
-    ]
+    assert [browser.run(style, name) for name in ("display", "colorScheme")] == ["table-row", "light"]
     controls = browser.driver.find_elements(By.CSS_SELECTOR, "nav, form, .button")
     assert {control.is_displayed() for control in controls} == {False}
     assert not browser.overflows()
 
 
 @pytest.mark.parametrize(
-    ("query", "payer"),
-    [("label=team=speech", "team speech"), ("quota=finance/research", "finance/research")],
+    ("query", "payer"), [("label=team=speech", "team speech"), ("quota=finance/research", "finance/research")]
 )
 def test_a_label_or_a_quota_gets_an_invoice_whose_days_keep_its_filter(site, query, payer) -> None:
     page = Reader(site.url, ADMIN, f"/bill?{query}&month=2026-11")
@@ -125,10 +121,7 @@ def test_a_label_or_a_quota_gets_an_invoice_whose_days_keep_its_filter(site, que
 
 @pytest.mark.parametrize(
     ("choice", "costs"),
-    [
-        ("By cluster", {"production": "3,281.28"}),
-        ("By the pod label owner", {"yuki": "2,431.68", "omar": "849.60"}),
-    ],
+    [("By cluster", {"production": "3,281.28"}), ("By the pod label owner", {"yuki": "2,431.68", "omar": "849.60"})],
 )
 def test_the_cost_is_divided_by_cluster_or_by_person(site, choice, costs) -> None:
     page = Reader(site.url, MEMBER, NOVEMBER)
@@ -161,10 +154,7 @@ def test_the_invoice_of_a_team_with_one_namespace_has_one_table_and_proposes_its
 
     page.press("Credit a team")
 
-    assert [page.control(name).get("value") for name in ("Namespace or quota", "Day or month")] == [
-        "speech",
-        "2026-11",
-    ]
+    assert [page.control(name).get("value") for name in ("Namespace or quota", "Day or month")] == ["speech", "2026-11"]
 
 
 def test_the_plugin_prints_the_bill_in_the_readme(site, capsys) -> None:

@@ -83,10 +83,7 @@ PROXIED = "--trusted-proxy=::1 --origin=https://q.example --certificate-authorit
     ("arguments", "facts"),
     [
         ("--listen=0.0.0.0:8080", ["--listen", "loopback"]),
-        (
-            "--trusted-proxy=10.0.0.0/8",
-            ["--origin", "--server", "--certificate-authority", "together"],
-        ),
+        ("--trusted-proxy=10.0.0.0/8", ["--origin", "--server", "--certificate-authority", "together"]),
         (
             "--origin=http://q.example --server=https://k --certificate-authority=ca",
             ["--origin", "https://", "localhost"],

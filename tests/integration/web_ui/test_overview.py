@@ -36,14 +36,7 @@ DEPARTMENT_ADMIN = "dora"
 def a_team_quota(key: str, gpus: int, budget: int = 0, parent: str | None = None, **selects: str) -> Object:
     namespace, name = key.split("/")
     metrics = {GPU: str(gpus)}
-    quota = a_quota(
-        name=name,
-        namespace=namespace,
-        scope="shared",
-        metrics=metrics,
-        selects=selects,
-        parent=parent,
-    )
+    quota = a_quota(name=name, namespace=namespace, scope="shared", metrics=metrics, selects=selects, parent=parent)
     if budget:
         quota["spec"]["budget"] = {"period": "Month", "metrics": {"cost": str(budget)}}
     return quota
@@ -104,13 +97,7 @@ def done_steps(page: Reader) -> list[str]:
 def test_the_quotas_form_a_tree_with_the_largest_spenders_first(site) -> None:
     page = Reader(site.url, ADMIN)
 
-    assert list(quotas(page)) == [
-        "finance/research",
-        "leads/vision",
-        "leads/speech",
-        "finance/sales",
-        "",
-    ]
+    assert list(quotas(page)) == ["finance/research", "leads/vision", "leads/speech", "finance/sales", ""]
     assert page.texts(".depth-1 a") == ["leads/vision", "leads/speech"]
 
 
@@ -121,11 +108,7 @@ def test_sorting_ranks_the_quotas_of_all_depths_and_can_be_undone(site) -> None:
     page.press("Runs out")
     ends = [(name, row["Runs out"]) for name, row in quotas(page).items()]
 
-    assert ends[:3] == [
-        ("leads/speech", "21 Dec"),
-        ("leads/vision", "26 Dec"),
-        ("finance/research", EMPTY),
-    ]
+    assert ends[:3] == [("leads/speech", "21 Dec"), ("leads/vision", "26 Dec"), ("finance/research", EMPTY)]
     assert not page.select(".depth-1")
     page.press("Show as a tree")
     assert list(quotas(page)) == tree
@@ -238,10 +221,7 @@ def test_the_main_button_of_a_user_requests_more_of_the_tightest_quota(site) -> 
         return [link.attrib["href"] for link in page.page.iter("a") if "primary" in link.get("class", "")]
 
     (link,) = map(urlsplit, main_links(editor))
-    assert (link.path, parse_qs(link.query)) == (
-        "/namespaces/train/ask",
-        {"quota": ["leads/vision"]},
-    )
+    assert (link.path, parse_qs(link.query)) == ("/namespaces/train/ask", {"quota": ["leads/vision"]})
     assert main_links(viewer) == []
 
 

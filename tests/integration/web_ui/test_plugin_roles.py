@@ -137,10 +137,7 @@ def test_a_user_and_an_administrator_read_the_same_exact_charge(site, quota: Run
 
 def test_json_output_lets_no_reason_control_the_terminal(site, quota: Run, team: str) -> None:
     request = a_request(name="hostile", namespace=team, metrics={"cpu": "1"})
-    request["spec"] |= {
-        "quotaRef": {"namespace": f"{team}-lab", "name": "share"},
-        "reason": "\x9b2J\x1b[2J",
-    }
+    request["spec"] |= {"quotaRef": {"namespace": f"{team}-lab", "name": "share"}, "reason": "\x9b2J\x1b[2J"}
     site.have(request)
 
     _, text = quota(ADMIN, f"requests -n {team} -o json")

@@ -89,9 +89,7 @@ def route_of(path: str) -> str:
     return next(view for pattern, view in patterns.items() if re.fullmatch(pattern, path.split("?")[0]))
 
 
-def test_without_money_the_overview_has_no_costs_and_does_not_add_up_overlapping_quotas(
-    site,
-) -> None:
+def test_without_money_the_overview_has_no_costs_and_does_not_add_up_overlapping_quotas(site) -> None:
     page = Reader(site.url, ADMIN)
 
     assert [list(row) for row in page.rows()] == [["Quota", "GPUs", "CPUs", "Refusals"]] * 3

@@ -142,12 +142,7 @@ def test_a_child_quota_is_created_from_the_view_of_its_parent_and_shown_in_the_t
 def test_the_server_warns_before_a_grant_overcommits_a_parent_and_before_it_is_deleted(site, team) -> None:
     site.cluster.add_namespace(home := f"{team}-dept")
     child = a_quota(
-        name="child",
-        namespace=home,
-        scope="project",
-        metrics={LICENSES: "4"},
-        selects={},
-        parent=f"{team}/budget",
+        name="child", namespace=home, scope="project", metrics={LICENSES: "4"}, selects={}, parent=f"{team}/budget"
     )
     request = a_request(name="more", namespace=team, metrics={LICENSES: "3"})
     request["spec"]["quotaRef"] = {"namespace": home, "name": "child"}
@@ -315,11 +310,7 @@ def test_a_request_begins_with_the_excess_and_its_warnings_must_be_confirmed(sit
 
 
 def test_a_quota_whose_meter_is_starting_is_not_called_unenforced() -> None:
-    starting = {
-        "type": "Enforced",
-        "status": "Unknown",
-        "message": "the Meter pods is not ready yet",
-    }
+    starting = {"type": "Enforced", "status": "Unknown", "message": "the Meter pods is not ready yet"}
     quota = cast("RawQuota", quota_of("blue") | {"status": {"conditions": [starting]}})
 
     assert enforcement(quota).level == "near"

@@ -68,13 +68,7 @@ def test_another_replica_accepts_the_cookies_and_no_token_is_shown_or_logged(sit
 
 @pytest.mark.parametrize(
     ("token", "status"),
-    [
-        ("secret", 401),
-        ("secret\r\nA: b", 400),
-        ("secreté", 400),
-        ("", 400),
-        ("secret" * 20_000, 400),
-    ],
+    [("secret", 401), ("secret\r\nA: b", 400), ("secreté", 400), ("", 400), ("secret" * 20_000, 400)],
     ids=["unknown", "two lines", "not ASCII", "empty", "too long"],
 )
 def test_a_wrong_token_gets_the_empty_form_again(page, token, status) -> None:

@@ -256,10 +256,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, namespa
     browser.emulate(width=360)
     browser.open(f"{site.url}/quotas/{home}/share", ADMIN)
     browser.is_live()
-    patch = {
-        "metadata": {"annotations": named},
-        "spec": {"machineTypes": [together], "contact": together[:250]},
-    }
+    patch = {"metadata": {"annotations": named}, "spec": {"machineTypes": [together], "contact": together[:250]}}
     site.api("PATCH", f"namespaces/{home}/quotas/share", patch).raise_for_status()
     browser.sees("n29")
     assert {expected, *HOSTILE.values()} <= set(shown())
@@ -278,12 +275,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, namespa
         (f"/namespaces/{namespace}/fit", {"Manifest": together}, "Check the manifest"),
         (
             "/quotas/new",
-            {
-                "Namespace": home,
-                "Labels of the namespaces": "*",
-                "Metric 1": together,
-                "Limit 1": "1",
-            },
+            {"Namespace": home, "Labels of the namespaces": "*", "Metric 1": together, "Limit 1": "1"},
             "Continue",
         ),
     ):

@@ -54,10 +54,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
         crowd = a_quota(name="crowd", namespace="garden-crowd", scope="shared", selects={"in": "crowd"})
         for number in range(CROWD):
             site.cluster.add_namespace(f"c{number}", labels={"in": "crowd"})
-        site.have(
-            crowd,
-            *(a_claim(metrics={"cpu": "100m"}, namespace=f"c{n}", binding=None) for n in range(CROWD)),
-        )
+        site.have(crowd, *(a_claim(metrics={"cpu": "100m"}, namespace=f"c{n}", binding=None) for n in range(CROWD)))
         clock.set(datetime(2090, 12, 10, 12, tzinfo=UTC))
         site.user(USER)
         yield site
@@ -282,14 +279,7 @@ def test_an_admin_is_warned_of_a_budget_that_would_delete_clusters(site) -> None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "path",
-    [
-        TOTAL,
-        f"/namespaces/red?metric={LONG_METRIC}",
-        BILL_OF_TOTAL,
-    ],
-)
+@pytest.mark.parametrize("path", [TOTAL, f"/namespaces/red?metric={LONG_METRIC}", BILL_OF_TOTAL])
 def test_a_view_with_history_is_accessible_in_light_and_dark_and_on_a_phone(site, browser, path) -> None:
     browser.open(site.url + path, ADMIN)
     browser.is_live()

@@ -26,20 +26,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.slow]
 
 GPU = "requests.nvidia.com/gpu"
 NAMESPACES = [f"team-{number:02}" for number in range(LONG_PAGE + 8)]
-RUNNING = {
-    "cost": "1.0041",
-    GPU: "1",
-    "requests.cpu": "334m",
-    "requests.memory": "100Mi",
-    "pods": "1",
-}
-PENDING = {
-    "cost": "500",
-    GPU: "8",
-    "requests.cpu": "64334m",
-    "requests.memory": "700Mi",
-    "pods": "1",
-}
+RUNNING = {"cost": "1.0041", GPU: "1", "requests.cpu": "334m", "requests.memory": "100Mi", "pods": "1"}
+PENDING = {"cost": "500", GPU: "8", "requests.cpu": "64334m", "requests.memory": "700Mi", "pods": "1"}
 WITH_MORE_PODS = NAMESPACES[:3]
 RUNNING_PODS = len(NAMESPACES) + 2 * len(WITH_MORE_PODS)
 HOMES = {ADMIN: "", "department-admin@leads": "leads", "view@team-00": "team-00"}
@@ -47,12 +35,7 @@ HOMES = {ADMIN: "", "department-admin@leads": "leads", "view@team-00": "team-00"
 
 def add_pod(site: Installation, namespace: str, workload: str, number: int, amounts: Object) -> None:
     name = f"{workload}-{number}"
-    reference: Object = {
-        "cluster": "east",
-        "resource": "pods",
-        "namespace": namespace,
-        "name": name,
-    }
+    reference: Object = {"cluster": "east", "resource": "pods", "namespace": namespace, "name": name}
     reference |= {"workload": f"Job/{workload}", "labels": {"owner": f"owner-{number}"}}
     site.have(a_claim(name, amounts, namespace=namespace, binding=None, objectRef=reference))
     if amounts is RUNNING:
@@ -62,12 +45,7 @@ def add_pod(site: Installation, namespace: str, workload: str, number: int, amou
 
 def a_team_quota(name: str, namespace: str, parent: str | None = None, **selects: str) -> Object:
     quota = a_quota(
-        name=name,
-        namespace=namespace,
-        scope="shared",
-        metrics={GPU: "200"},
-        selects=selects,
-        parent=parent,
+        name=name, namespace=namespace, scope="shared", metrics={GPU: "200"}, selects=selects, parent=parent
     )
     quota["spec"]["budget"] = {"metrics": {"cost": "1M"}, "period": "Month"}
     return quota

@@ -84,27 +84,18 @@ SUBMITTED = {
     "prices": ({"Price per hour 1": "a lot"}, "Save"),
     "new-for-account": ({"Namespace": "garden-trial", "Name": "new", "cpu": "many"}, "Create"),
     "edit": ({"cpu": "12"}, "Preview"),
-    "new": (
-        {"Name": "ci", "Labels of the namespaces": "team in (ci,cj)", "pods": "50"},
-        "Continue",
-    ),
+    "new": ({"Name": "ci", "Labels of the namespaces": "team in (ci,cj)", "pods": "50"}, "Continue"),
     "fit": ({"Machine type": "aws/aws/large", "Maximum machines": "2"}, "Check"),
     "fit-amounts": ({"cpu": "12"}, "Check"),
 }
-PICTURES = {
-    "fit": ("dark", 900, 620),
-    "decide": ("light", 900, 810),
-    "namespace": ("dark", 360, 620),
-}
+PICTURES = {"fit": ("dark", 900, 620), "decide": ("light", 900, 810), "namespace": ("dark", 360, 620)}
 
 
 @pytest.fixture(scope="module", autouse=True)
 def _garden(site: Installation) -> None:
     share = {"cpu": "20", "gpu": "0", "shoots": "5"}
     total = a_quota(
-        name="total",
-        metrics={"cpu": "50", "gpu": "1", "memory": "256Gi", "storage.standard": "1Ti"},
-        days=30,
+        name="total", metrics={"cpu": "50", "gpu": "1", "memory": "256Gi", "storage.standard": "1Ti"}, days=30
     )
     total["spec"]["contact"] = ADMIN
     site.have(
@@ -135,13 +126,7 @@ def _garden(site: Installation) -> None:
     limits = {"example.com/licenses": "20", "requests.memory": "64Gi"}
     claimed = {"example.com/licenses": "2", "requests.memory": "8Gi"}
     site.have(
-        a_quota(
-            name="team-ci",
-            namespace="platform",
-            scope="shared",
-            metrics=limits,
-            selects={"team": "ci"},
-        ),
+        a_quota(name="team-ci", namespace="platform", scope="shared", metrics=limits, selects={"team": "ci"}),
         a_quota(
             name="builds",
             namespace="ci-leads",

@@ -126,14 +126,7 @@ def test_a_namespace_is_asked_for_once_and_no_page_lacks_a_right(site) -> None:
     page.fill({"Namespace": "lab"})
     page.press("Open")
 
-    for link in (
-        "lab/share",
-        "vision",
-        "training",
-        "Requests",
-        "vision/more",
-        "Overview",
-    ):
+    for link in ("lab/share", "vision", "training", "Requests", "vision/more", "Overview"):
         page.press(link)
         assert page.status == 200
         assert "need permission" not in page.text()
@@ -184,11 +177,7 @@ def test_the_export_has_each_object_once_with_plain_numbers(site, user) -> None:
     rows = list(csv.DictReader(fetch("GET", address, user, cookies=page.cookies).text.splitlines()))
 
     assert sorted(row["Name"] for row in rows) == ["data", "node-0", "trainer-0", "training"]
-    assert [rows[0][title] for title in ("Type", "In", "Pending CPUs")] == [
-        "pod",
-        "training",
-        "0.25",
-    ]
+    assert [rows[0][title] for title in ("Type", "In", "Pending CPUs")] == ["pod", "training", "0.25"]
     assert {row["Owner"] for row in rows} == {ADMIN}
 
 
@@ -226,7 +215,7 @@ def test_a_cluster_shows_what_runs_beside_the_worst_case(site, user, namespace) 
 @pytest.mark.parametrize(
     ("words", "found"),
     [("TOTAL", "lab/total"), ("web", "preview"), ("trainer", "trainer-0"), ("more", "vision/more"), ("sam@", ADMIN)],
-)  # fmt: skip
+)
 def test_one_search_finds_every_kind(site, words, found) -> None:
     page = start(site, LOCAL)
 

@@ -26,8 +26,7 @@ values = st.recursive(
 )
 workers = st.lists(
     st.fixed_dictionaries(
-        {"name": st.sampled_from("abc")},
-        optional={"autoScalerMax": st.integers(0, 2), "extra": values},
+        {"name": st.sampled_from("abc")}, optional={"autoScalerMax": st.integers(0, 2), "extra": values}
     ),
     max_size=3,
     unique_by=lambda worker: str(worker["name"]),

@@ -11,9 +11,7 @@ from apis.meta.structured_merge.field_set import FieldSet
 
 elements = st.sampled_from(["f:a", "f:b", 'k:{"n":"x"}', 'k:{"n":"x y"}', 'v:"a"', 'v:"a b"', "v:2", "v:10", "i:1"])
 sets = st.recursive(
-    st.just({}),
-    lambda inner: st.dictionaries(elements | st.just("."), inner, max_size=4),
-    max_leaves=8,
+    st.just({}), lambda inner: st.dictionaries(elements | st.just("."), inner, max_size=4), max_leaves=8
 ).map(lambda value: field_set.parse({key: node for key, node in value.items() if key != "."}))
 
 

@@ -12,9 +12,7 @@ from apis.meta.patch.patches import merge, parse_json_patch, parse_merge_patch
 keys = st.sampled_from(["a", "b", "c", "~/"])
 scalars = st.one_of(st.none(), st.booleans(), st.integers(-5, 5), st.sampled_from(["", "x", "1"]))
 documents = st.recursive(
-    scalars,
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(keys, inner, max_size=3),
-    max_leaves=12,
+    scalars, lambda inner: st.lists(inner, max_size=3) | st.dictionaries(keys, inner, max_size=3), max_leaves=12
 )
 objects = st.dictionaries(keys, documents, max_size=3)
 paths = st.lists(st.sampled_from(["a", "b", "0", "1", "-", "~0~1", "", "-1", "01"]), max_size=4).map(

@@ -19,9 +19,7 @@ every_kind = pytest.mark.parametrize("resource", RESOURCES, ids=lambda resource:
 texts = st.sampled_from(["", "a", "a/b", "1", "-1", "3Gi", "1024Mi", "secret", "Worker", "aws"])
 scalars = st.one_of(st.none(), st.booleans(), st.integers(-2, 2**63), st.floats(), texts, st.text(max_size=5))
 anything = st.recursive(
-    scalars,
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(texts, inner, max_size=3),
-    max_leaves=8,
+    scalars, lambda inner: st.lists(inner, max_size=3) | st.dictionaries(texts, inner, max_size=3), max_leaves=8
 )
 
 

@@ -14,12 +14,7 @@ requirements = st.one_of(
     keys.map("!{}".format),
     st.builds("{}{}{}".format, keys, st.sampled_from(["=", "==", "!=", " = "]), values),
     st.builds("{}{}{}".format, keys, st.sampled_from([">", "<"]), st.integers(0, 3)),
-    st.builds(
-        "{} {} ({})".format,
-        keys,
-        st.sampled_from(["in", "notin"]),
-        st.lists(values, max_size=3).map(",".join),
-    ),
+    st.builds("{} {} ({})".format, keys, st.sampled_from(["in", "notin"]), st.lists(values, max_size=3).map(",".join)),
 )
 selectors = st.lists(requirements, max_size=4).map(",".join)
 

@@ -18,10 +18,7 @@ maps = st.recursive(scalars, lambda inner: st.dictionaries(st.sampled_from("abc"
 objects = st.dictionaries(st.sampled_from(["spec", "a"]), maps)
 changes = st.dictionaries(
     st.sampled_from(["spec", "a"]),
-    st.recursive(
-        scalars | st.none(),
-        lambda inner: st.dictionaries(st.sampled_from("abc"), inner, max_size=3),
-    ),
+    st.recursive(scalars | st.none(), lambda inner: st.dictionaries(st.sampled_from("abc"), inner, max_size=3)),
 )
 worker = st.fixed_dictionaries({"name": st.sampled_from("abcd")}, optional={"autoScalerMax": st.integers(0, 3)})
 worker_lists = st.lists(worker, max_size=4, unique_by=lambda item: str(item["name"]))

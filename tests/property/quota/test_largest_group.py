@@ -62,11 +62,7 @@ def groups(simulator: QuotaSimulator, shoot: Object) -> Iterator[WorkerGroup]:
     ledger = namespace_ledger_key(change.path.namespace)
     known = {key: simulator.snapshot(key) for key in (*simulator.records, ledger)}
     keys = change.path.required_keys(known).keys
-    balances = Balances(
-        simulator.snapshots((*keys, write.key)),
-        ViewCache(),
-        simulator.dependencies,
-    )
+    balances = Balances(simulator.snapshots((*keys, write.key)), ViewCache(), simulator.dependencies)
     judgement = change.judge(balances)
     allowed = judgement.refusal is None
     old = write.attributes.old

@@ -39,10 +39,7 @@ def a_simulator(shoots: list[tuple[str, bool, int]]) -> QuotaSimulator:
         worker = builders.a_worker(maximum=machines, minimum=0)
         simulator.put(
             builders.a_shoot(
-                name=f"shoot-{number}",
-                namespace=namespace,
-                binding="one" if first else "two",
-                workers=[worker],
+                name=f"shoot-{number}", namespace=namespace, binding="one" if first else "two", workers=[worker]
             )
         )
     return simulator
@@ -140,9 +137,7 @@ def test_a_ledger_that_has_moved_is_left_alone(
         moved = replace(finding, mod_revision=finding.mod_revision + 1)
         change = LedgerRepair(moved)
         balances = Balances(
-            simulator.snapshots(change.required_keys({}).keys),
-            simulator._views,
-            simulator.dependencies,
+            simulator.snapshots(change.required_keys({}).keys), simulator._views, simulator.dependencies
         )
 
         change.apply(balances, enter=True)

@@ -70,12 +70,7 @@ class SelectionMachine(BalancesMachine):
         parent=st.none() | SELECTING,
     )
     def write_selecting_quota(
-        self,
-        name: str,
-        scope: str,
-        metrics: dict[str, str],
-        labels: Mapping[str, str],
-        parent: str | None,
+        self, name: str, scope: str, metrics: dict[str, str], labels: Mapping[str, str], parent: str | None
     ) -> None:
         old = self.objects("quotas").get(object_key("quotas", "garden-trial", name))
         if old is not None:
@@ -130,12 +125,7 @@ class SelectionMachine(BalancesMachine):
         nginx=st.booleans(),
     )
     def write_shoot(
-        self,
-        namespace: str,
-        name: str,
-        binding: str,
-        pools: list[tuple[str, int, int]],
-        nginx: bool,
+        self, namespace: str, name: str, binding: str, pools: list[tuple[str, int, int]], nginx: bool
     ) -> None:
         before = dict(self.resolved)
         revision = self.pure.revision

@@ -5,14 +5,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, rule
 
 from apis.garden.storage_keys import object_key
-from tests.helpers.in_process.balances_machine import (
-    BINDINGS,
-    NAMESPACES,
-    POOLS,
-    QUOTAS,
-    BalancesMachine,
-    workers,
-)
+from tests.helpers.in_process.balances_machine import BINDINGS, NAMESPACES, POOLS, QUOTAS, BalancesMachine, workers
 from tests.helpers.in_process.in_memory_server import InMemoryServer
 from tests.helpers.objects import builders
 
@@ -38,10 +31,7 @@ class ServerMachine(BalancesMachine):
             self.simulator.put(binding)
 
     @rule(
-        namespace=st.sampled_from(NAMESPACES),
-        binding=st.sampled_from(BINDINGS),
-        pools=POOLS,
-        count=st.integers(2, 6),
+        namespace=st.sampled_from(NAMESPACES), binding=st.sampled_from(BINDINGS), pools=POOLS, count=st.integers(2, 6)
     )
     def create_a_burst(self, namespace: str, binding: str, pools: list[tuple[str, int, int]], count: int) -> None:
         """Equal shoots side by side: as many are admitted as would be one after the other."""

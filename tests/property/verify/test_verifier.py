@@ -9,12 +9,7 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from admission.quota.model.selection import Selection
-from apis.garden.storage_keys import (
-    binding_ledger_key,
-    namespace_ledger_key,
-    object_key,
-    quota_references_key,
-)
+from apis.garden.storage_keys import binding_ledger_key, namespace_ledger_key, object_key, quota_references_key
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object

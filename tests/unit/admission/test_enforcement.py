@@ -86,11 +86,7 @@ def test_a_quota_that_only_warns_is_not_enforced_and_still_names_other_faults(me
 
 
 @pytest.mark.parametrize(
-    ("rights", "verdict"),
-    [
-        ([True, True], ("True", "Metered")),
-        ([True, False], ("False", "CannotEvict")),
-    ],
+    ("rights", "verdict"), [([True, True], ("True", "Metered")), ([True, False], ("False", "CannotEvict"))]
 )
 def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may_evict(rights, verdict) -> None:
     clusters = {
@@ -156,11 +152,7 @@ def test_a_limit_on_gpus_depends_on_resource_claims_if_the_cluster_has_them(metr
 
 @pytest.mark.parametrize(
     ("metric", "reason"),
-    [
-        ("requests.amd.com/gpu", "NoMeter"),
-        ("cost", "NoMeter"),
-        ("requests.nvidia.com/gpu", "Metered"),
-    ],
+    [("requests.amd.com/gpu", "NoMeter"), ("cost", "NoMeter"), ("requests.nvidia.com/gpu", "Metered")],
 )
 def test_gpus_with_a_device_class_need_the_meter_for_resource_claims(metric, reason) -> None:
     cluster = a_metered_cluster("east", an_entry(deviceClassMetrics=["requests.amd.com/gpu"]))

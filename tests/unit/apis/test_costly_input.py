@@ -7,14 +7,7 @@ from typing import Any
 import pytest
 
 from apis.group import GARDEN_V1BETA1
-from apis.meta.encoding.codec import (
-    DecodeError,
-    decode_json,
-    decode_yaml,
-    encode,
-    encode_pretty,
-    encode_yaml,
-)
+from apis.meta.encoding.codec import DecodeError, decode_json, decode_yaml, encode, encode_pretty, encode_yaml
 from apis.meta.field_errors import FieldError
 from apis.meta.patch.strategic_merge import merge_object
 from apis.meta.schema.object_meta import OBJECT_META, validate_object_meta

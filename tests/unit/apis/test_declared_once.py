@@ -21,18 +21,8 @@ from tests.helpers.objects.builders import a_quota
 
 NAME = "io.sapcloud.garden.v1beta1.Quota"
 GREEN = Integer(doc="How green it is.", minimum=0, maximum=255, default=7)
-TAGS = ListOf(
-    doc="Further names.",
-    items=Integer(doc="A number."),
-    semantics=ListType.SET,
-)
-EXPECTED = {
-    "description": "How green it is.",
-    "type": "integer",
-    "format": "int64",
-    "minimum": 0,
-    "maximum": 255,
-}
+TAGS = ListOf(doc="Further names.", items=Integer(doc="A number."), semantics=ListType.SET)
+EXPECTED = {"description": "How green it is.", "type": "integer", "format": "int64", "minimum": 0, "maximum": 255}
 
 
 def a_kind_with_more_fields() -> Resource:
@@ -95,11 +85,7 @@ def test_a_new_field_is_merged_strategically_as_it_is_declared() -> None:
 
 
 @pytest.mark.parametrize(
-    ("make", "path"),
-    [
-        (builder.build_v2, ("definitions",)),
-        (builder.build_v3, ("components", "schemas")),
-    ],
+    ("make", "path"), [(builder.build_v2, ("definitions",)), (builder.build_v3, ("components", "schemas"))]
 )
 def test_a_new_field_is_explained(make: Any, path: tuple[str, ...]) -> None:
     """By the documents from which `kubectl explain` is made."""

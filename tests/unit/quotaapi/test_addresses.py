@@ -23,12 +23,7 @@ def test_a_host_without_ipv6_listens_on_ipv4(monkeypatch: pytest.MonkeyPatch) ->
 
 @pytest.mark.parametrize(
     ("peer", "address"),
-    [
-        ("::ffff:127.0.0.1", "127.0.0.1"),
-        ("10.0.0.1", "10.0.0.1"),
-        ("fd00::1", "fd00::1"),
-        (None, ""),
-    ],
+    [("::ffff:127.0.0.1", "127.0.0.1"), ("10.0.0.1", "10.0.0.1"), ("fd00::1", "fd00::1"), (None, "")],
 )
 def test_an_ipv4_client_keeps_its_usual_address(peer: str | None, address: str) -> None:
     assert client_address(peer) == address

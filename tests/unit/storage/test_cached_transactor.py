@@ -4,13 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.meta.storage.transaction import (
-    Committed,
-    Snapshot,
-    Transaction,
-    TransactionConflict,
-    Unavailable,
-)
+from apis.meta.storage.transaction import Committed, Snapshot, Transaction, TransactionConflict, Unavailable
 from storage.cached_transactor import CachedTransactor
 from tests.helpers.etcd.storage_kit import a_put, a_stack, creating, deleting, running, shoot_key
 from tests.helpers.fakes.memory_backend import MemoryBackend

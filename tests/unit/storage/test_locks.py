@@ -112,9 +112,7 @@ async def test_a_key_can_be_shared_again_after_its_waiter_was_cancelled() -> Non
 
 
 @pytest.mark.parametrize("cancelled_first", [True, False])
-async def test_a_waiter_cancelled_when_it_gets_the_key_passes_it_on(
-    cancelled_first: bool,
-) -> None:
+async def test_a_waiter_cancelled_when_it_gets_the_key_passes_it_on(cancelled_first: bool) -> None:
     locks = Locks()
     held = locks.try_lock(["a"], [])
     assert held is not None

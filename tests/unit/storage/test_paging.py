@@ -100,9 +100,7 @@ def test_every_key_of_the_range_is_read_once_and_in_order(keys: set[str], prefix
     ],
     ids=["many namespaces", "random names", "long names"],
 )
-async def test_etcd_does_not_count_the_rest_of_a_long_range_for_every_page(
-    key_of: Callable[[int], str],
-) -> None:
+async def test_etcd_does_not_count_the_rest_of_a_long_range_for_every_page(key_of: Callable[[int], str]) -> None:
     count = 3000
     page_keys = 10
     backend = backend_with(map(key_of, range(count)))

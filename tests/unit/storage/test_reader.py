@@ -10,28 +10,11 @@ from apis.meta.storage.transaction import Delete, Put, Transaction, Unavailable
 from storage.cache.freshness import ReadTimeouts
 from storage.cache.lists import YIELD_OBJECTS
 from storage.cached_transactor import Commit
-from storage.interface import (
-    BadContinueToken,
-    Expired,
-    Facts,
-    ListOptions,
-    RawPage,
-    TooLargeResourceVersion,
-)
+from storage.interface import BadContinueToken, Expired, Facts, ListOptions, RawPage, TooLargeResourceVersion
 from storage.paging import PAGE_BYTES
 from storage.stack import Stack
 from tests.helpers.etcd import storage_kit
-from tests.helpers.etcd.storage_kit import (
-    SHOOTS,
-    a_body,
-    a_put,
-    a_stack,
-    creating,
-    deleting,
-    shoot_key,
-    take,
-    versions,
-)
+from tests.helpers.etcd.storage_kit import SHOOTS, a_body, a_put, a_stack, creating, deleting, shoot_key, take, versions
 from tests.helpers.fakes.memory_backend import MemoryBackend
 from tests.helpers.waiting import idle
 
@@ -303,9 +286,7 @@ async def test_a_long_list_by_a_selector_lets_other_tasks_run() -> None:
         assert len(page.records) == 5
 
 
-async def test_a_long_list_at_a_past_version_reads_few_bytes_at_a_time(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+async def test_a_long_list_at_a_past_version_reads_few_bytes_at_a_time(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whatever the size of the objects: each answer of etcd is decoded as a whole."""
     backend = await _filled()
     asked = list[int]()

@@ -9,16 +9,7 @@ from apis.meta.storage.transaction import Snapshot, Unavailable
 from storage.cache.reflector import ReflectorSettings, ReflectorState
 from storage.interface import Expired, ListOptions, RawEvent
 from storage.stack import CacheLimits
-from tests.helpers.etcd.storage_kit import (
-    SHOOTS,
-    a_stack,
-    creating,
-    deleting,
-    running,
-    shoot_key,
-    take,
-    versions,
-)
+from tests.helpers.etcd.storage_kit import SHOOTS, a_stack, creating, deleting, running, shoot_key, take, versions
 from tests.helpers.fakes.memory_backend import Deaf, MemoryBackend
 from tests.helpers.waiting import until
 
@@ -105,10 +96,7 @@ async def test_an_unreadable_value_keeps_the_cache_from_serving() -> None:
 
 async def test_watches_end_if_a_value_cannot_be_read() -> None:
     backend = MemoryBackend()
-    async with (
-        running(backend, backend.commit) as stack,
-        stack.reader.watch(SHOOTS, 0, None) as watching,
-    ):
+    async with running(backend, backend.commit) as stack, stack.reader.watch(SHOOTS, 0, None) as watching:
         backend.unreadable = True
         stack.reflector.force_relist()
 
@@ -235,10 +223,7 @@ async def test_a_silent_stream_is_replaced() -> None:
 async def test_a_burst_does_not_overflow_the_queue_of_a_watch_that_keeps_reading() -> None:
     backend = MemoryBackend()
     limits = CacheLimits(queue_events=500)
-    async with (
-        running(backend, backend.commit, limits=limits) as stack,
-        stack.reader.watch(SHOOTS, 0, None) as watch,
-    ):
+    async with running(backend, backend.commit, limits=limits) as stack, stack.reader.watch(SHOOTS, 0, None) as watch:
         await backend.commit(creating(KEY))
         assert len(await take(watch, 1)) == 1
         for number in range(20):

@@ -63,10 +63,7 @@ async def test_past_events_have_the_values_before_them() -> None:
         assert versions([entered, left, came, gone]) == [2000, 3000, 3001, 4001]
         assert (entered.previous_facts, entered.previous_record) == (None, None)
         assert left.previous_record == entered.record
-        assert [event.previous_facts and dict(event.previous_facts.labels) for event in (left, came)] == [
-            red,
-            blue,
-        ]
+        assert [event.previous_facts and dict(event.previous_facts.labels) for event in (left, came)] == [red, blue]
         assert gone.facts is None
         assert gone.previous_facts is not None
         assert gone.record.body == came.record.body
@@ -190,10 +187,7 @@ async def test_events_during_the_switch_to_the_window_are_delivered_once() -> No
 async def test_a_watch_whose_selector_matches_nothing_catches_up() -> None:
     backend = MemoryBackend()
     await _serial(backend, 300)
-    async with (
-        running(backend, backend.commit) as stack,
-        stack.reader.watch(SHOOTS, 1999, _red) as watch,
-    ):
+    async with running(backend, backend.commit) as stack, stack.reader.watch(SHOOTS, 1999, _red) as watch:
         assert await watch.next(0.5) == []
         assert watch.progress == 301_999
         await backend.commit(Transaction({}, [a_put(shoot_key("new"), labels={"team": "red"})]))
@@ -215,10 +209,7 @@ async def test_a_watch_waits_for_the_history_while_etcd_is_away() -> None:
 async def test_the_history_of_a_restored_etcd_is_not_delivered() -> None:
     backend = MemoryBackend()
     await _serial(backend, 2 * HAND_OUT_EVENTS)
-    async with (
-        running(backend, backend.commit) as stack,
-        stack.reader.watch(SHOOTS, 1999, None) as watch,
-    ):
+    async with running(backend, backend.commit) as stack, stack.reader.watch(SHOOTS, 1999, None) as watch:
         assert len(await watch.next(5)) == HAND_OUT_EVENTS
         loads = stack.reflector.loads
         stack.reflector.force_relist()
@@ -242,10 +233,7 @@ async def test_a_watch_ends_if_etcd_is_restored_while_it_catches_up() -> None:
 async def test_a_watch_ends_if_its_events_are_compacted_meanwhile() -> None:
     backend = MemoryBackend()
     await _serial(backend, replay.SEGMENT_EVENTS + 200)
-    async with (
-        running(backend, backend.commit) as stack,
-        stack.reader.watch(SHOOTS, 1999, None) as watch,
-    ):
+    async with running(backend, backend.commit) as stack, stack.reader.watch(SHOOTS, 1999, None) as watch:
         assert len(await take(watch, replay.SEGMENT_EVENTS)) == replay.SEGMENT_EVENTS
         backend.compact(replay.SEGMENT_EVENTS + 100)
         with pytest.raises(Expired):
@@ -286,10 +274,7 @@ async def test_unused_segments_are_dropped(monkeypatch: pytest.MonkeyPatch) -> N
 async def test_a_cancelled_read_does_not_block_the_other_watches() -> None:
     backend = MemoryBackend()
     told = await _serial(backend, 20)
-    async with (
-        running(backend, backend.commit) as stack,
-        stack.reader.watch(SHOOTS, 1999, None) as first,
-    ):
+    async with running(backend, backend.commit) as stack, stack.reader.watch(SHOOTS, 1999, None) as first:
         reading = asyncio.ensure_future(first.next(60))
         await asyncio.sleep(0)
         other = asyncio.ensure_future(_all(stack, 1999, 20))
@@ -314,10 +299,7 @@ async def test_the_delete_of_a_key_that_the_cache_never_had_is_delivered() -> No
 async def test_a_wait_that_is_cancelled_at_any_step_loses_nothing() -> None:
     backend = MemoryBackend()
     told = await _serial(backend, 5 * HAND_OUT_EVENTS)
-    async with (
-        running(backend, backend.commit) as stack,
-        stack.reader.watch(SHOOTS, 1999, None) as watch,
-    ):
+    async with running(backend, backend.commit) as stack, stack.reader.watch(SHOOTS, 1999, None) as watch:
         # So that the history is not read again each time.
         assert await _all(stack, 1999, len(told)) == told
         seen: list[int] = []

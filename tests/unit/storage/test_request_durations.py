@@ -34,7 +34,4 @@ def test_lists_and_the_servers_own_keys_have_their_labels_too(counted) -> None:
     for key in ("", f"{INTERNAL}progress", f"{INTERNAL}epochs/1"):
         observe("get", key, 0.01)
 
-    assert counted.by_labels("etcd_requests_total") == {
-        ("list", GROUP, "shoots"): 2,
-        ("get", "", ""): 3,
-    }
+    assert counted.by_labels("etcd_requests_total") == {("list", GROUP, "shoots"): 2, ("get", "", ""): 3}

@@ -122,12 +122,7 @@ def _of_non_zero(value: Any) -> OptionalValue:
     return ABSENT if type(value) in TYPE_NAMES and not value else OptionalValue(value)
 
 
-_ORDERINGS: Final = {
-    "_<_": operator.lt,
-    "_<=_": operator.le,
-    "_>_": operator.gt,
-    "_>=_": operator.ge,
-}
+_ORDERINGS: Final = {"_<_": operator.lt, "_<=_": operator.le, "_>_": operator.gt, "_>=_": operator.ge}
 _COMPARABLE: Final = {*product(NUMBERS, NUMBERS), *((kind, kind) for kind in ORDERED)}
 
 OVERLOADS: Final = (
@@ -149,13 +144,7 @@ OVERLOADS: Final = (
     Overload("_[_]", (object, object), index, metered=True),
     Overload("_[?_]", (object, object), optional_index, metered=True),
     Overload("_in_", (object, list), is_in, metered=True),
-    Overload(
-        "_in_",
-        (object, dict),
-        lambda frame, key, mapping: map_key(frame, key) in mapping,
-        2,
-        metered=True,
-    ),
+    Overload("_in_", (object, dict), lambda frame, key, mapping: map_key(frame, key) in mapping, 2, metered=True),
     *(Overload(name, (kind,), len) for name in ("size", ".size") for kind in (str, bytes, list, dict)),
     Overload("optional.of", (object,), OptionalValue, 2),
     Overload("optional.ofNonZeroValue", (object,), _of_non_zero, 2),

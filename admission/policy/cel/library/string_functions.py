@@ -26,12 +26,7 @@ _TEXTS: Final[Mapping[type, Callable[[Any], str]]] = {
     Timestamp: timestamp_text,
     TypeValue: lambda kind: kind.name,
 }
-_QUOTED_ITEMS: Final = {
-    str: "{}",
-    bytes: "b{}",
-    Duration: "duration({})",
-    Timestamp: "timestamp({})",
-}
+_QUOTED_ITEMS: Final = {str: "{}", bytes: "b{}", Duration: "duration({})", Timestamp: "timestamp({})"}
 
 
 def _position(text: str, position: int) -> int:

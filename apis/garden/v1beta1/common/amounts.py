@@ -18,10 +18,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Final
 
-from apis.garden.v1beta1.common.metric_names import (
-    COST,
-    format_of,
-)
+from apis.garden.v1beta1.common.metric_names import COST, format_of
 from apis.meta.types.quantity import NANOS, Format, Quantity, nanos_of, text_of
 from apis.meta.types.units import Nanos
 from apis.meta.values import valueclass

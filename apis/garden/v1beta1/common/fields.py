@@ -15,12 +15,7 @@ from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column
 from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.near_misses import meaning
-from apis.meta.schema.structural import (
-    MapOf,
-    QuantityText,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import MapOf, QuantityText, String, Struct
 from apis.meta.unstructured import at, find_condition, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
@@ -160,9 +155,7 @@ EXHAUSTED = "Exhausted"
 
 
 QUOTA_COLUMN = Column(
-    "Quota",
-    lambda obj, _header: "/".join(quota_of(obj)),
-    description="Namespace and name of the quota.",
+    "Quota", lambda obj, _header: "/".join(quota_of(obj)), description="Namespace and name of the quota."
 )
 
 ENFORCED = "Enforced"

@@ -32,8 +32,7 @@ def label_selector(doc: str) -> Struct:
         doc=doc,
         fields={
             "matchLabels": MapOf(
-                doc="Labels that must all have these values.",
-                values=String(doc="The value of the label."),
+                doc="Labels that must all have these values.", values=String(doc="The value of the label.")
             ),
             "matchExpressions": ListOf(doc="Requirements that must all be met.", items=requirement),
         },

@@ -87,12 +87,7 @@ METRICS: tuple[QuotaMetric, ...] = (
     QuotaMetric("cpu", "CPUs of all machines", alias="cpus"),
     QuotaMetric("gpu", "GPUs of all machines", alias="gpus", integer=True),
     QuotaMetric("memory", "memory of all machines", format="BinarySI"),
-    QuotaMetric(
-        "storage.<class>",
-        "all machines' volumes of this class",
-        alias="disk.<class>",
-        format="BinarySI",
-    ),
+    QuotaMetric("storage.<class>", "all machines' volumes of this class", alias="disk.<class>", format="BinarySI"),
     QuotaMetric("pvc.<class>", "persistent volume claims of this class inside a cluster", format="BinarySI"),
     QuotaMetric("loadbalancer", "load balancers", alias="loadbalancers", integer=True),
     QuotaMetric("machines", "machines of all worker groups", integer=True),

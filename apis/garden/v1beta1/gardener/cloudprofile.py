@@ -17,15 +17,7 @@ from apis.meta.columns import AGE
 from apis.meta.field_errors import MAX_ERRORS, FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import (
-    Boolean,
-    ListOf,
-    ListType,
-    QuantityText,
-    SchemaNode,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Boolean, ListOf, ListType, QuantityText, SchemaNode, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import coerce
 from apis.meta.unstructured import at, dict_at, list_at, text_at
@@ -55,13 +47,10 @@ _MACHINE_TYPE: dict[str, SchemaNode] = {
 
 _OWN_VOLUME: dict[str, SchemaNode] = {
     "volumeType": String(
-        doc="The class of the volume that every machine of this type comes with.",
-        pattern=CLASS_PATTERN,
+        doc="The class of the volume that every machine of this type comes with.", pattern=CLASS_PATTERN
     ),
     "volumeSize": QuantityText(
-        doc="The size of the volume that every machine of this type comes with.",
-        minimum="0",
-        keeps_numbers=True,
+        doc="The size of the volume that every machine of this type comes with.", minimum="0", keeps_numbers=True
     ),
 }
 
@@ -82,8 +71,7 @@ _VOLUME_TYPES = ListOf(
         fields={
             "name": String(doc="The name by which worker groups refer to the volume type.", min_length=1),
             "class": String(
-                doc="The volume class. Quotas limit it as the metric `storage.<class>`.",
-                pattern=CLASS_PATTERN,
+                doc="The volume class. Quotas limit it as the metric `storage.<class>`.", pattern=CLASS_PATTERN
             ),
             "usable": Boolean(doc="Whether clusters may use this volume type."),
             VOLUME_PRICE: QuantityText(

@@ -12,13 +12,7 @@ quotas under the control of the secret's owner.
 
 from collections.abc import Callable, Iterator, Mapping
 
-from apis.garden.v1beta1.common.fields import (
-    IN_USE,
-    PROTECTED,
-    STATUS,
-    protection_index,
-    reference_namespace,
-)
+from apis.garden.v1beta1.common.fields import IN_USE, PROTECTED, STATUS, protection_index, reference_namespace
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
 from apis.meta.columns import AGE
@@ -194,11 +188,7 @@ def _binding(
         schema=schema,
         columns=(
             Column("Secret", _secret_cell, description="The secret of the cloud-provider account."),
-            Column(
-                "Quotas",
-                _quotas_cell,
-                description="The quotas that apply to the binding's Shoots and claims.",
-            ),
+            Column("Quotas", _quotas_cell, description="The quotas that apply to the binding's Shoots and claims."),
             STATUS,
             AGE,
         ),
@@ -233,10 +223,7 @@ CROSS_SECRET_BINDING = _binding(
 SECRET_BINDING = _binding(
     "SecretBinding",
     short_name="sb",
-    schema=_schema(
-        "Attaches quotas to a cloud provider secret in the same namespace or in another one.",
-        _ANY_SECRET,
-    ),
+    schema=_schema("Attaches quotas to a cloud provider secret in the same namespace or in another one.", _ANY_SECRET),
     defaults=_default_all_namespaces,
     rules=_either_rules,
 )

@@ -8,13 +8,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.fields import EXPIRING, amounts_text
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
-from apis.garden.v1beta1.gardener.workers import (
-    PROVIDERS,
-    provider_of,
-    provider_schema,
-    providers_in,
-    workers_of,
-)
+from apis.garden.v1beta1.gardener.workers import PROVIDERS, provider_of, provider_schema, providers_in, workers_of
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
@@ -22,11 +16,7 @@ from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import (
-    Boolean,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Boolean, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.unstructured import at, own_namespace, text_at
 from apis.meta.values import Object
@@ -59,8 +49,7 @@ _CLOUD = Struct(
     doc="Where the cluster runs. Exactly one provider must be specified.",
     fields={
         "profile": object_name(
-            "The name of the CloudProfile, which determines how much quota the cluster uses.",
-            immutable=True,
+            "The name of the CloudProfile, which determines how much quota the cluster uses.", immutable=True
         ),
         "region": String(doc="The region, as the provider names it.", min_length=1, immutable=True),
         "secretBindingRef": Struct(
@@ -262,33 +251,20 @@ SHOOT = Resource(
             text_cell("spec", "cloud", "profile"),
             description="The CloudProfile, which determines how much quota the cluster uses.",
         ),
-        Column(
-            "Version",
-            text_cell("spec", "kubernetes", "version"),
-            description="The Kubernetes version.",
-        ),
+        Column("Version", text_cell("spec", "kubernetes", "version"), description="The Kubernetes version."),
         Column(
             "Binding",
             text_cell("spec", "cloud", "secretBindingRef", "name"),
             description="The binding whose quotas apply to the cluster.",
         ),
-        Column(
-            "Charge",
-            _charge,
-            description="The quota that the cluster uses, at its maximum number of machines.",
-        ),
+        Column("Charge", _charge, description="The quota that the cluster uses, at its maximum number of machines."),
         Column(
             "Expires",
             _expires,
             description="The time at which the cluster is deleted, or Terminating if it is being deleted.",
         ),
         Column("Seed", text_cell("spec", "cloud", "seed"), priority=1, description="The seed cluster."),
-        Column(
-            "Domain",
-            text_cell("spec", "dns", "domain"),
-            priority=1,
-            description="The domain of the cluster.",
-        ),
+        Column("Domain", text_cell("spec", "dns", "domain"), priority=1, description="The domain of the cluster."),
         Column(
             "Operation",
             text_cell("status", "lastOperation", "state"),

@@ -30,10 +30,7 @@ LIMITED = ("cpu", "gpu", "loadbalancer", "machines", "memory", "storage.<class>"
 
 AMOUNTS = ("min", "max", "default", "defaultRequest", "maxLimitRequestRatio")
 
-_DEFAULTED: Mapping[str, tuple[str, ...]] = {
-    "Worker": ("machines",),
-    "Machine": ("storage.<class>",),
-}
+_DEFAULTED: Mapping[str, tuple[str, ...]] = {"Worker": ("machines",), "Machine": ("storage.<class>",)}
 """Maps each limit type to the metrics that can have a default. A default needs a worker group field to fill
 in, so only these qualify.
 """
@@ -65,8 +62,7 @@ _LIMIT = Struct(
     doc="The limits for one type of object.",
     fields={
         "type": String(
-            doc="The type of object that is limited: a whole shoot, a worker group, or a machine.",
-            enum=TYPES,
+            doc="The type of object that is limited: a whole shoot, a worker group, or a machine.", enum=TYPES
         ),
         "min": metric_quantities(
             "The minimum that an object must request. Requests are computed for autoScalerMin machines."
@@ -149,9 +145,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
         for index, limit in enumerate(limits)
         for name in ("min", "max")
         for text in amount_warnings(
-            f"spec.limits[{index}].{name}",
-            dict_at(limit, name),
-            dict_at(stored.get(text_at(limit, "type")), name),
+            f"spec.limits[{index}].{name}", dict_at(limit, name), dict_at(stored.get(text_at(limit, "type")), name)
         )
     )
     return list(islice(found, MAX_ERRORS))
@@ -182,18 +176,15 @@ def _order_errors(path: str, amounts: Mapping[str, Mapping[str, Any]]) -> Iterat
 
 ORDER: Mapping[tuple[str, str], tuple[str, str]] = {
     ("min", "max"): ("min", "min value {low} is greater than max value {high}"),
-    ("min", "defaultRequest"): (
-        "defaultRequest", "min value {low} is greater than default request value {high}",
-    ),
-    ("defaultRequest", "max"): (
-        "defaultRequest", "default request value {low} is greater than max value {high}",
-    ),
+    ("min", "defaultRequest"): ("defaultRequest", "min value {low} is greater than default request value {high}"),
+    ("defaultRequest", "max"): ("defaultRequest", "default request value {low} is greater than max value {high}"),
     ("defaultRequest", "default"): (
-        "defaultRequest", "default request value {low} is greater than default limit value {high}",
+        "defaultRequest",
+        "default request value {low} is greater than default limit value {high}",
     ),
     ("min", "default"): ("default", "min value {low} is greater than default value {high}"),
     ("default", "max"): ("default", "default value {low} is greater than max value {high}"),
-}  # fmt: skip
+}
 """The pairs of amounts that must be in order, as (lower, higher).
 
 Each pair maps to the field to report and the error message, which is the same as for a core LimitRange.
@@ -277,10 +268,7 @@ SHOOT_LIMIT_RANGE = Resource(
             required=("spec",),
         )
     ),
-    columns=(
-        Column("Limits", _limits_cell, description="The minimum and maximum, by type and metric."),
-        AGE,
-    ),
+    columns=(Column("Limits", _limits_cell, description="The minimum and maximum, by type and metric."), AGE),
     rules=bounded(_rules),
     warnings=_warnings,
 )

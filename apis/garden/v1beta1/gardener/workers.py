@@ -2,22 +2,11 @@
 
 from typing import Any
 
-from apis.meta.schema.structural import (
-    Format,
-    Integer,
-    IntOrString,
-    ListOf,
-    ListType,
-    SchemaNode,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Format, Integer, IntOrString, ListOf, ListType, SchemaNode, String, Struct
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 
-PROVIDERS: tuple[str, ...] = (
-    "alicloud", "aws", "azure", "gcp", "local", "openstack", "packet", "vagrant",
-)  # fmt: skip
+PROVIDERS: tuple[str, ...] = ("alicloud", "aws", "azure", "gcp", "local", "openstack", "packet", "vagrant")
 
 MAX_MACHINES = 2**31 - 1
 
@@ -63,10 +52,7 @@ _WORKER: dict[str, SchemaNode] = {
 
 _WORKER_VOLUME: dict[str, SchemaNode] = {
     "volumeType": String(doc="The volume type. It must be listed in the CloudProfile.", min_length=1),
-    "volumeSize": String(
-        doc="The size of the volume of each machine, such as `50Gi`.",
-        pattern=r"^[1-9][0-9]{0,9}Gi$",
-    ),
+    "volumeSize": String(doc="The size of the volume of each machine, such as `50Gi`.", pattern=r"^[1-9][0-9]{0,9}Gi$"),
 }
 
 

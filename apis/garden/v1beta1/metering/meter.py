@@ -10,20 +10,9 @@ from typing import Final
 from apis.garden.v1beta1.common.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS
 from apis.garden.v1beta1.metering.claim_owners import meter_name as meter_name
-from apis.garden.v1beta1.metering.meter_charges import (
-    CHARGES,
-    PAUSED_IF,
-    REFERENCES,
-    VARIABLES,
-    charge_errors,
-)
+from apis.garden.v1beta1.metering.meter_charges import CHARGES, PAUSED_IF, REFERENCES, VARIABLES, charge_errors
 from apis.garden.v1beta1.metering.meter_prices import PRICES, increase_errors, price_errors, price_warnings
-from apis.garden.v1beta1.metering.meter_status import (
-    NO_CLUSTER,
-    STATUS,
-    derived_ready,
-    ready_condition,
-)
+from apis.garden.v1beta1.metering.meter_status import NO_CLUSTER, STATUS, derived_ready, ready_condition
 from apis.garden.v1beta1.metering.metered_resources import name_errors, name_warnings
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
 from apis.group import GARDEN_V1BETA1
@@ -247,16 +236,9 @@ METER = Resource(
             text_cell("spec", "action"),
             description="What happens to an API request that would exceed a quota.",
         ),
+        Column("Ready", _ready, description="The number of clusters that are ready, out of all that have reported."),
         Column(
-            "Ready",
-            _ready,
-            description="The number of clusters that are ready, out of all that have reported.",
-        ),
-        Column(
-            "Objects",
-            _count("objects"),
-            type="integer",
-            description="The number of metered objects in all clusters.",
+            "Objects", _count("objects"), type="integer", description="The number of metered objects in all clusters."
         ),
         Column(
             "Unpriced",
@@ -269,12 +251,7 @@ METER = Resource(
             _uncontrolled,
             description="Extended resources and devices that are in use with neither a limit nor a price.",
         ),
-        Column(
-            "Version",
-            text_cell("spec", "version"),
-            priority=1,
-            description="The API version of the resource.",
-        ),
+        Column("Version", text_cell("spec", "version"), priority=1, description="The API version of the resource."),
         Column(
             "Message",
             lambda meter, _header: ready_condition(meter.get("status")).get("message"),
@@ -293,6 +270,6 @@ METER = Resource(
         # updates.
         "state": lambda meter: (
             f"{meter['metadata'].get('generation')}/{ready_condition(meter.get('status')).get('reason')}",
-        ),
+        )
     },
 )

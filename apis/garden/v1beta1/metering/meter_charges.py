@@ -99,7 +99,7 @@ CHARGES: Final = ListOf(
 
 PAUSED_IF: Final = String(
     doc="A CEL expression that is true while an object is paused, like a hibernated cluster. A paused object "
-    "counts toward limits, but spends nothing. A spent budget refuses to resume it. Requires `charges`.",
+    "counts toward limits, but spends nothing. A spent budget refuses to resume it. Requires `charges`."
 )
 
 

@@ -114,8 +114,7 @@ ENTRY = Struct(
         "name": object_name("The name of the Meter."),
         "uid": String(doc="The uid of the Meter. The entry doesn't apply to a Meter with another uid.", max_length=63),
         "observedGeneration": Integer(
-            doc="The most recent metadata.generation of the Meter that this cluster's meter has applied.",
-            minimum=0,
+            doc="The most recent metadata.generation of the Meter that this cluster's meter has applied.", minimum=0
         ),
         "conditions": conditions(
             "`Ready` is True if the webhook is active and all existing objects have been counted. "
@@ -148,9 +147,7 @@ ENTRY = Struct(
         "objects": Integer(doc="The number of objects that are metered.", minimum=0),
         "unpricedObjects": Integer(doc="The number of objects that cannot be priced.", minimum=0),
         "unpriced": ListOf(
-            doc=f"Up to {MAX_UNPRICED} of the objects that cannot be priced.",
-            items=_UNPRICED,
-            max_items=MAX_UNPRICED,
+            doc=f"Up to {MAX_UNPRICED} of the objects that cannot be priced.", items=_UNPRICED, max_items=MAX_UNPRICED
         ),
         "uncontrolled": ListOf(
             doc=f"Up to {MAX_UNCONTROLLED} extended resources and device classes that are in use, although no quota "

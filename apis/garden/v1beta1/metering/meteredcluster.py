@@ -240,12 +240,7 @@ METERED_CLUSTER = Resource(
         Column("Action", text_cell("spec", "action"), description="The strictest action of a Meter in the cluster."),
         Column("Version", text_cell("status", "version"), description="The version of the cluster's meter."),
         HEARTBEAT_COLUMN,
-        Column(
-            "Message",
-            _message,
-            priority=1,
-            description="The message of the Ready condition.",
-        ),
+        Column("Message", _message, priority=1, description="The message of the Ready condition."),
         AGE,
     ),
     has_status=True,

@@ -316,12 +316,7 @@ QUOTA_CLAIM = Resource(
             lambda claim, _header: main_amounts(dict_at(claim, "status", "charged"), currency_of(claim)),
             description="The main amounts that count against quotas. `-o wide` shows all of them.",
         ),
-        Column(
-            "Used",
-            _amounts("status", "charged"),
-            priority=1,
-            description="The amounts that count against quotas.",
-        ),
+        Column("Used", _amounts("status", "charged"), priority=1, description="The amounts that count against quotas."),
         Column("Object", _object, priority=1, description="The object that the claim represents."),
         STATE_COLUMN,
         Column(
@@ -331,17 +326,9 @@ QUOTA_CLAIM = Resource(
             description="The time at which the claim expires, or Terminating if it is being deleted.",
         ),
         Column("Requested", _amounts(*_ASKED), priority=1, description="The requested amounts."),
+        Column("Observed", _amounts(*_OBSERVED), priority=1, description="The amounts that actually exist."),
         Column(
-            "Observed",
-            _amounts(*_OBSERVED),
-            priority=1,
-            description="The amounts that actually exist.",
-        ),
-        Column(
-            "Running",
-            _amounts(*_RUNNING),
-            priority=1,
-            description="The amounts that are running, and so are spending.",
+            "Running", _amounts(*_RUNNING), priority=1, description="The amounts that are running, and so are spending."
         ),
         Column(
             "Cluster",

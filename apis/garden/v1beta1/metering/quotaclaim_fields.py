@@ -67,9 +67,7 @@ SPEC: Final = Struct(
             "quotas, in addition to the quotas that select the namespace. Cannot be updated.",
             fields={
                 "kind": String(
-                    doc="The kind of the binding.",
-                    enum=tuple(BINDING_PLURALS),
-                    default=DEFAULT_BINDING_KIND,
+                    doc="The kind of the binding.", enum=tuple(BINDING_PLURALS), default=DEFAULT_BINDING_KIND
                 ),
                 "name": object_name("The name of the binding."),
             },
@@ -107,8 +105,7 @@ _NODE = Struct(
                 fields={
                     "key": String(doc="The key of the label.", max_length=317),
                     "value": String(
-                        doc="The value of the label. Absent if the node did not have the label.",
-                        max_length=63,
+                        doc="The value of the label. Absent if the node did not have the label.", max_length=63
                     ),
                 },
                 required=("key",),

@@ -80,8 +80,7 @@ _STATUS = Struct(
             "The limits that apply to this namespace, including the amounts granted through QuotaRequests."
         ),
         "clusterLifetimeDays": Integer(
-            doc="The maximum lifetime of Shoots in this namespace, in days, including grants.",
-            minimum=1,
+            doc="The maximum lifetime of Shoots in this namespace, in days, including grants.", minimum=1
         ),
         "used": metric_quantities(
             "The usage that counts against the limits. For scope `shared` or `secret`, this is "
@@ -119,8 +118,7 @@ _STATUS = Struct(
         ),
         "shoots": Integer(doc="The number of Shoots in this namespace that count against the quota.", minimum=0),
         "quotaclaims": Integer(
-            doc="The number of QuotaClaims in this namespace that count against the quota.",
-            minimum=0,
+            doc="The number of QuotaClaims in this namespace that count against the quota.", minimum=0
         ),
     },
 )
@@ -175,10 +173,7 @@ APPLIED_QUOTA = Resource(
     columns=(
         replace(QUOTA_COLUMN, priority=1),
         Column(
-            "Scope",
-            text_cell("spec", "scope"),
-            priority=1,
-            description="How the limits are shared among namespaces.",
+            "Scope", text_cell("spec", "scope"), priority=1, description="How the limits are shared among namespaces."
         ),
         HIGHEST_USAGE_COLUMN,
         Column("Used", _used, priority=1, description="Usage and limit, by metric."),

@@ -139,13 +139,10 @@ def budget_status(doc: str) -> Struct:
             ),
             "period": String(doc="The budget's period.", enum=tuple(period.value for period in Period)),
             "renewalTime": String(
-                doc="The time at which `spent` is reset to 0. Absent if the period is `Once`.",
-                format=Format.DATE_TIME,
+                doc="The time at which `spent` is reset to 0. Absent if the period is `Once`.", format=Format.DATE_TIME
             ),
             "metrics": MapOf(
-                doc=f"The amounts, by metric. {UNITS_DOC}",
-                values=_METRIC_STATUS,
-                max_properties=MAX_METRICS,
+                doc=f"The amounts, by metric. {UNITS_DOC}", values=_METRIC_STATUS, max_properties=MAX_METRICS
             ),
         },
     )

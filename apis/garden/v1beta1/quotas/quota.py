@@ -25,20 +25,10 @@ from apis.garden.v1beta1.common.fields import (
 )
 from apis.garden.v1beta1.common.label_selector import selector_errors
 from apis.garden.v1beta1.common.metric_names import STORAGE
-from apis.garden.v1beta1.quotas.budget import (
-    budget_errors,
-    budget_metrics,
-    eviction_errors,
-    limited_metrics,
-)
+from apis.garden.v1beta1.quotas.budget import budget_errors, budget_metrics, eviction_errors, limited_metrics
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.quotas.enforcement import applies_through_bindings, enforcement_columns
-from apis.garden.v1beta1.quotas.quota_fields import (
-    QUOTA_SPEC,
-    QUOTA_STATUS,
-    READY,
-    Scope,
-)
+from apis.garden.v1beta1.quotas.quota_fields import QUOTA_SPEC, QUOTA_STATUS, READY, Scope
 from apis.garden.v1beta1.quotas.quota_warnings import quota_warnings
 from apis.garden.v1beta1.quotas.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1
@@ -243,10 +233,7 @@ QUOTA = Resource(
     ),
     columns=(
         Column(
-            "Scope",
-            text_cell("spec", "scope"),
-            priority=1,
-            description="How the limits are shared among namespaces.",
+            "Scope", text_cell("spec", "scope"), priority=1, description="How the limits are shared among namespaces."
         ),
         HIGHEST_USAGE_COLUMN,
         Column(

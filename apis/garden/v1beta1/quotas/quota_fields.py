@@ -2,19 +2,10 @@
 
 from enum import StrEnum
 
-from apis.garden.v1beta1.common.fields import (
-    ACTION,
-    ENFORCED,
-    NEAR_LIMIT,
-    metric_quantities,
-    quota_reference,
-)
+from apis.garden.v1beta1.common.fields import ACTION, ENFORCED, NEAR_LIMIT, metric_quantities, quota_reference
 from apis.garden.v1beta1.common.label_selector import label_selector
 from apis.garden.v1beta1.common.metric_names import describe_metrics
-from apis.garden.v1beta1.quotas.budget import (
-    BUDGET,
-    budget_status,
-)
+from apis.garden.v1beta1.quotas.budget import BUDGET, budget_status
 from apis.group import GROUP
 from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct

@@ -16,20 +16,9 @@ from apis.garden.v1beta1.common.fields import (
 )
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
-from apis.garden.v1beta1.quotas.budget import (
-    additional_budget,
-    budget_errors,
-    budget_metrics,
-    spending_text,
-)
+from apis.garden.v1beta1.quotas.budget import additional_budget, budget_errors, budget_metrics, spending_text
 from apis.garden.v1beta1.quotas.quota_fields import MAX_LIFETIME_DAYS
-from apis.garden.v1beta1.quotas.quotarequest_conditions import (
-    DENIED,
-    EXPIRED,
-    GRANTED,
-    PENDING,
-    phase_fields,
-)
+from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, EXPIRED, GRANTED, PENDING, phase_fields
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
@@ -77,11 +66,7 @@ _SPEC = Struct(
             "all namespaces that the quota selects."
         ),
         **_amounts("requested"),
-        "reason": String(
-            doc="Why you need more quota. This is shown to the approvers.",
-            min_length=1,
-            max_length=4096,
-        ),
+        "reason": String(doc="Why you need more quota. This is shown to the approvers.", min_length=1, max_length=4096),
     },
     required=("quotaRef", "reason"),
     immutable=True,
@@ -97,8 +82,7 @@ _STATUS = Struct(
         ),
         "requestedBy": String(doc="The name of the user who created the request."),
         "granted": Struct(
-            doc="The granted amounts, which are never more than was requested.",
-            fields=_amounts("granted"),
+            doc="The granted amounts, which are never more than was requested.", fields=_amounts("granted")
         ),
         "decidedBy": String(doc="The name of the user who decided."),
         "decisionTime": String(doc="The time of the decision.", format=Format.DATE_TIME),
@@ -108,10 +92,7 @@ _STATUS = Struct(
 
 
 def _initial_status(user: str, timestamp: str) -> Object:
-    return {
-        **phase_fields({}, PENDING, "Waiting for approval", timestamp),
-        "requestedBy": user,
-    }
+    return {**phase_fields({}, PENDING, "Waiting for approval", timestamp), "requestedBy": user}
 
 
 def expired_status(status: Object, now: datetime) -> Object:
@@ -236,24 +217,14 @@ QUOTA_REQUEST = Resource(
             priority=1,
             description="The time at which the grant ends, if any.",
         ),
-        Column(
-            "Decided By",
-            text_cell("status", "decidedBy"),
-            priority=1,
-            description="The user who decided.",
-        ),
+        Column("Decided By", text_cell("status", "decidedBy"), priority=1, description="The user who decided."),
         Column(
             "Requested By",
             text_cell("status", "requestedBy"),
             priority=1,
             description="The user who created the request.",
         ),
-        Column(
-            "Reason",
-            text_cell("spec", "reason"),
-            priority=1,
-            description="The reason for the request.",
-        ),
+        Column("Reason", text_cell("spec", "reason"), priority=1, description="The reason for the request."),
         AGE,
     ),
     has_status=True,

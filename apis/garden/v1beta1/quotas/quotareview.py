@@ -18,16 +18,7 @@ from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import (
-    Boolean,
-    Format,
-    Integer,
-    ListOf,
-    MapOf,
-    QuantityText,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Boolean, Format, Integer, ListOf, MapOf, QuantityText, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
@@ -43,9 +34,7 @@ _SPEC = Struct(
             doc="A binding in the namespace whose quotas are also checked. Used only with `metrics`.",
             fields={
                 "kind": String(
-                    doc="The kind of the binding.",
-                    enum=tuple(BINDING_PLURALS),
-                    default=DEFAULT_BINDING_KIND,
+                    doc="The kind of the binding.", enum=tuple(BINDING_PLURALS), default=DEFAULT_BINDING_KIND
                 ),
                 "name": object_name("The name of the binding."),
             },
@@ -78,9 +67,7 @@ _QUOTA = Struct(
         "name": object_name("The name of the quota."),
         "scope": String(doc="The scope of the quota.", enum=SCOPES),
         "metrics": MapOf(
-            doc="The amounts, for each metric that the quota limits.",
-            values=_METRIC,
-            max_properties=MAX_METRICS,
+            doc="The amounts, for each metric that the quota limits.", values=_METRIC, max_properties=MAX_METRICS
         ),
         "budget": budget_status(
             "The budget at the time of the review. `running` and `exhaustionTime` include the change."
@@ -168,20 +155,12 @@ QUOTA_REVIEW = Resource(
             doc="A QuotaReview checks whether additional amounts or a Shoot would fit into the "
             "quotas, without creating anything. The result is in `status`. Nothing is stored, so "
             "QuotaReviews can only be created.",
-            fields={
-                "spec": _SPEC,
-                "status": _STATUS,
-            },
+            fields={"spec": _SPEC, "status": _STATUS},
             required=("spec",),
         )
     ),
     columns=(
-        Column(
-            "Allowed",
-            _allowed,
-            type="boolean",
-            description="Whether the amounts or the Shoot would be admitted.",
-        ),
+        Column("Allowed", _allowed, type="boolean", description="Whether the amounts or the Shoot would be admitted."),
         Column("Largest", _largest, description="The largest autoScalerMax of each worker group."),
         Column(
             "Expires",

@@ -80,10 +80,7 @@ QUOTA_USAGE = Resource(
         HIGHEST_USAGE_COLUMN,
         Column("Scope", text_cell("spec", "scope"), priority=1, description="The scope of the quota."),
         Column(
-            "Used",
-            _used,
-            priority=1,
-            description="The usage by metric and, for quotas of scope `project`, the limit.",
+            "Used", _used, priority=1, description="The usage by metric and, for quotas of scope `project`, the limit."
         ),
         BUDGET_COLUMN,
         AGE,

@@ -60,10 +60,7 @@ def _usages(obj: Object, now: datetime, currency: str) -> Iterator[tuple[int, st
         if use.name == COST:
             yield use.percent, use.amounts("/") + ("" if currency else " spent")
         else:
-            yield (
-                use.percent,
-                amount_phrase(use.name, use.amounts("/").removesuffix(" hours"), "hours"),
-            )
+            yield (use.percent, amount_phrase(use.name, use.amounts("/").removesuffix(" hours"), "hours"))
     used = dict_at(obj, "status", "used")
     for name, hard in sorted(dict_at(obj, "status", "hard").items()):
         amount = used.get(name, "0")

@@ -3,12 +3,7 @@
 from typing import Final
 
 from apis.garden.v1beta1.quotas.budget import UNITS_DOC
-from apis.garden.v1beta1.reports.groupings import (
-    BY_ITEM,
-    BY_NAMESPACE,
-    BY_QUOTA,
-    Groupings,
-)
+from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, BY_QUOTA, Groupings
 from apis.garden.v1beta1.reports.parameters import (
     FILTER_PARAMETERS,
     HEADING_FIELDS,
@@ -76,8 +71,7 @@ _ITEM = Struct(
         "metric": String(doc="The metric that has the price."),
         "cluster": String(doc="The cluster, or a Shoot as `NAMESPACE/NAME`. Absent if it wasn't recorded."),
         "nodeLabels": MapOf(
-            doc="The node labels that chose the price, if any.",
-            values=String(doc="The value of the label."),
+            doc="The node labels that chose the price, if any.", values=String(doc="The value of the label.")
         ),
         "machineType": String(doc="For the machines of a Shoot, their type."),
         "volumeType": String(doc="For the volumes of a Shoot's machines, their type."),
@@ -148,10 +142,7 @@ _ROW = Struct(
 
 _DAILY_COST = Struct(
     doc="The cost of one day.",
-    fields={
-        "date": String(doc="The day in UTC."),
-        "cost": String(doc="The cost, with two decimals."),
-    },
+    fields={"date": String(doc="The day in UTC."), "cost": String(doc="The cost, with two decimals.")},
 )
 
 _PREVIOUS_MONTH = Struct(
@@ -172,16 +163,10 @@ _FORECAST = Struct(
             doc=f"The groups, ordered by name. They add up to `cost`, except with `groupBy={BY_QUOTA}`.",
             items=Struct(
                 doc="The forecast for one group, including its corrections for this month.",
-                fields={
-                    "name": _ROW_NAME,
-                    "cost": String(doc="The cost of the whole month, with two decimals."),
-                },
+                fields={"name": _ROW_NAME, "cost": String(doc="The cost of the whole month, with two decimals.")},
             ),
         ),
-        "days": ListOf(
-            doc="The cost that is still to come, for today and for each remaining day.",
-            items=_DAILY_COST,
-        ),
+        "days": ListOf(doc="The cost that is still to come, for today and for each remaining day.", items=_DAILY_COST),
     },
 )
 

@@ -189,19 +189,10 @@ CORRECTION = Resource(
     columns=(
         Column("Namespace", text_cell("spec", "namespace"), description="The corrected namespace."),
         Column("Date", text_cell("spec", "date"), description="The corrected day or month."),
-        Column(
-            "Booked",
-            text_cell("status", "bookingDate"),
-            description="The day on whose bill it appears.",
-        ),
+        Column("Booked", text_cell("status", "bookingDate"), description="The day on whose bill it appears."),
         Column("Amounts", _amounts_cell, description="The amounts that are added."),
         Column("Created By", text_cell("status", "createdBy"), priority=1, description="The author."),
-        Column(
-            "Undoes",
-            text_cell("spec", "undoes"),
-            priority=1,
-            description="The Correction that it reverses.",
-        ),
+        Column("Undoes", text_cell("spec", "undoes"), priority=1, description="The Correction that it reverses."),
         Column("Reason", text_cell("spec", "reason"), priority=1, description="The reason."),
         AGE,
     ),

@@ -43,10 +43,7 @@ def page_parameters(maximum: int = MAX_LIMIT) -> dict[str, tuple[str, str]]:
 def day_parameters(default_first: str) -> dict[str, tuple[str, str]]:
     """Declares the parameters `from` and `to`. `default_first` describes the default of `from`."""
     return {
-        "from": (
-            "string",
-            f"The first day in UTC, such as `2026-11-09`. Defaults to {default_first}.",
-        ),
+        "from": ("string", f"The first day in UTC, such as `2026-11-09`. Defaults to {default_first}."),
         "to": ("string", "The last day in UTC, which is included. Defaults to today."),
     }
 
@@ -90,8 +87,7 @@ HEADING_FIELDS: Final = {
         items=String(doc="The key of a label."),
     ),
     "warnings": ListOf(
-        doc="Reasons why this report may be incomplete or differ from what you expect.",
-        items=String(doc="A sentence."),
+        doc="Reasons why this report may be incomplete or differ from what you expect.", items=String(doc="A sentence.")
     ),
 }
 """The fields that a UsageReport and a Bill both have."""

@@ -9,12 +9,7 @@ from apis.garden.v1beta1.common.amounts import readable
 from apis.garden.v1beta1.common.fields import Action, quota_reference
 from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT, BUDGET_TOO_SMALL, QUOTA_EXCEEDED
 from apis.garden.v1beta1.reports.groupings import Groupings
-from apis.garden.v1beta1.reports.parameters import (
-    FILTER_PARAMETERS,
-    WATCH_INSTEAD,
-    day_parameters,
-    page_parameters,
-)
+from apis.garden.v1beta1.reports.parameters import FILTER_PARAMETERS, WATCH_INSTEAD, day_parameters, page_parameters
 from apis.group import GARDEN_V1BETA1
 from apis.meta.columns import text_cell
 from apis.meta.resource import Column, Resource
@@ -107,19 +102,10 @@ REFUSAL: Final = Resource(
         Column("Workload", text_cell("workload"), description="The workload or the object."),
         Column("Quota", _quota_cell, description="The quota that was exceeded."),
         Column("Metric", text_cell("metric"), description="The metric that was exceeded."),
-        Column(
-            "Requested",
-            _requested_cell,
-            description="The largest amount that one request asked for.",
-        ),
+        Column("Requested", _requested_cell, description="The largest amount that one request asked for."),
         Column("Action", text_cell("action"), description="Deny, or Warn if it was admitted."),
         Column("Count", text_cell("count"), type="integer", description="The number of requests."),
-        Column(
-            "Last Seen",
-            text_cell("lastTime"),
-            type="date",
-            description="Time since the latest refusal.",
-        ),
+        Column("Last Seen", text_cell("lastTime"), type="date", description="Time since the latest refusal."),
     ),
     verbs=("list",),
     watch_instead=WATCH_INSTEAD,

@@ -23,15 +23,7 @@ from apis.group import GARDEN_V1BETA1
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import (
-    Format,
-    Integer,
-    ListOf,
-    MapOf,
-    SchemaNode,
-    String,
-    Struct,
-)
+from apis.meta.schema.structural import Format, Integer, ListOf, MapOf, SchemaNode, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at, text_at
@@ -54,10 +46,7 @@ OBJECT_FIELDS: Final = (
 
 PARAMETERS: Final = {
     **FILTER_PARAMETERS,
-    "groupBy": (
-        "string",
-        f"What a row stands for: {Groupings.USAGE.text}. Defaults to {BY_NAMESPACE}.",
-    ),
+    "groupBy": ("string", f"What a row stands for: {Groupings.USAGE.text}. Defaults to {BY_NAMESPACE}."),
     "within": (
         "string",
         "Include only the objects of one row, given as a grouping and the row's name: "
@@ -87,8 +76,7 @@ _METADATA = Struct(
         "uid": String(doc="The uid of the object."),
         "creationTimestamp": String(doc="The time at which the object was created.", format=Format.DATE_TIME),
         "deletionTimestamp": String(
-            doc="The time at which the object was deleted, if it is terminating.",
-            format=Format.DATE_TIME,
+            doc="The time at which the object was deleted, if it is terminating.", format=Format.DATE_TIME
         ),
     },
 )
@@ -133,8 +121,7 @@ _LIMIT = Struct(
     fields={
         "metric": String(doc="The name of the metric, as it is written in the quota."),
         "period": String(
-            doc="The period of a budget. It is absent for a limit.",
-            enum=tuple(period.value for period in Period),
+            doc="The period of a budget. It is absent for a limit.", enum=tuple(period.value for period in Period)
         ),
         "hard": String(doc="The maximum for all of the quota's namespaces together, including grants."),
         "hardPerNamespace": String(doc="For scope `project`: the maximum for each namespace, without grants."),
@@ -146,8 +133,7 @@ _LIMIT = Struct(
             enum=(BELOW_THRESHOLD, NEAR_LIMIT, EXHAUSTED),
         ),
         "exhaustionTime": String(
-            doc="When a budget runs out at the current rate. Absent if it renews before that.",
-            format=Format.DATE_TIME,
+            doc="When a budget runs out at the current rate. Absent if it renews before that.", format=Format.DATE_TIME
         ),
         "givenToChildren": String(
             doc="The sum of the child quotas' `hard` for the same metric and period. Absent without children."

@@ -2,13 +2,7 @@
 
 from typing import Required, TypedDict
 
-from apis.garden.v1beta1.wire.common import (
-    RawAmounts,
-    RawCondition,
-    RawLabelSelector,
-    RawObject,
-    RawQuotaRef,
-)
+from apis.garden.v1beta1.wire.common import RawAmounts, RawCondition, RawLabelSelector, RawObject, RawQuotaRef
 
 
 class RawBudget(TypedDict, total=False):

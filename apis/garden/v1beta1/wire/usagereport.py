@@ -3,10 +3,7 @@
 from typing import Required, TypedDict
 
 from apis.garden.v1beta1.wire.common import RawAmounts, RawMetadata, RawQuotaRef
-from apis.garden.v1beta1.wire.quota import (
-    RawAppliedQuota,
-    RawQuota,
-)
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotaclaim import RawEviction, RawObjectRef, RawShootRef
 from apis.garden.v1beta1.wire.reports import RawReport
 

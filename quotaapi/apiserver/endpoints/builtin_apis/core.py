@@ -60,10 +60,7 @@ async def _namespace(exchange: Exchange) -> web.StreamResponse:
     found = {
         "kind": "Namespace",
         "apiVersion": "v1",
-        "metadata": {
-            "name": exchange.info.path.rstrip("/").removeprefix(_NAMESPACES),
-            "creationTimestamp": None,
-        },
+        "metadata": {"name": exchange.info.path.rstrip("/").removeprefix(_NAMESPACES), "creationTimestamp": None},
         "spec": {},
         "status": {"phase": "Active"},
     }

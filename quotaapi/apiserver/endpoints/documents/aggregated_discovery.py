@@ -31,10 +31,7 @@ def wrap(pages: Mapping[str, Handler], group: ApiGroup) -> Mapping[str, Handler]
     """
     served = group.group_version
     resources = [_resource(resource, group.subresources_of(resource)) for resource in group.resources]
-    listed = {
-        "/api": [_group("", {"v1": []})],
-        "/apis": [_group(served.group, {served.version: resources})],
-    }
+    listed = {"/api": [_group("", {"v1": []})], "/apis": [_group(served.group, {served.version: resources})]}
     either = {path: _either(pages[path], groups) for path, groups in listed.items()}
     return {**pages, **either}
 

@@ -30,11 +30,7 @@ def pages(group: ApiGroup, more_paths: Sequence[str]) -> Mapping[str, Handler]:
         # The core group has no resources here, but kubectl needs its version to read a manifest of kind List.
         "/api": {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []},
         "/api/v1": {"kind": "APIResourceList", "groupVersion": "v1", "resources": []},
-        "/apis": {
-            "kind": "APIGroupList",
-            "apiVersion": "v1",
-            "groups": [_group(served, bare=True)],
-        },
+        "/apis": {"kind": "APIGroupList", "apiVersion": "v1", "groups": [_group(served, bare=True)]},
         f"/apis/{served.group}": _group(served, bare=False),
         f"/apis/{served}": _resource_list(group),
         "/version": _version(),

@@ -28,10 +28,7 @@ from quotaapi.apiserver.endpoints.response import respond
 
 _ROOT_V2: Final = "/openapi/v2"
 _ROOT_V3: Final = "/openapi/v3"
-_PROTOBUF_V2: Final = (
-    gnostic.MEDIA_TYPE,
-    "application/com.github.proto-openapi.spec.v2@v1.0+protobuf",
-)
+_PROTOBUF_V2: Final = (gnostic.MEDIA_TYPE, "application/com.github.proto-openapi.spec.v2@v1.0+protobuf")
 """The protobuf media types that a client may request for OpenAPI v2.
 
 kubectl requests the second, older name. Go can't parse that name, so responses always use the first.

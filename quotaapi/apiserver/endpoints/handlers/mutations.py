@@ -89,12 +89,7 @@ class Mutations:
             del outcome, failure  # Break the reference cycle, as in `run`.
             self._left()
 
-    def _done(
-        self,
-        write: Coroutine[Any, Any, T],
-        outcome: "asyncio.Future[T]",
-        task: "asyncio.Task[None]",
-    ) -> None:
+    def _done(self, write: Coroutine[Any, Any, T], outcome: "asyncio.Future[T]", task: "asyncio.Task[None]") -> None:
         self._writes.discard(task)
         if task.cancelled() and inspect.getcoroutinestate(write) == inspect.CORO_CREATED:
             # The task was cancelled before it started, so `_carry_out` never ran and can't clean up.

@@ -84,14 +84,7 @@ async def _apply(
         raise errors.bad_request(f"error decoding YAML: {error}") from None
     transform.check_response(exchange, representation)
     written = await api.mutations.run(
-        rest.apply(
-            exchange.user,
-            info.namespace,
-            info.name,
-            config,
-            options,
-            subresource=info.subresource,
-        )
+        rest.apply(exchange.user, info.namespace, info.name, config, options, subresource=info.subresource)
     )
     return await transform.write_response(exchange, rest.resource, written, representation)
 

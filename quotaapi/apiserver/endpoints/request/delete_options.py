@@ -17,14 +17,7 @@ from apis.meta import errors, field_errors
 from apis.meta.encoding import codec
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import ABSENT
-from quotaapi.apiserver.endpoints.request.query import (
-    Query,
-    boolean,
-    dry_run_faults,
-    integer,
-    parse,
-    refuse,
-)
+from quotaapi.apiserver.endpoints.request.query import Query, boolean, dry_run_faults, integer, parse, refuse
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 
 _POLICIES: Final = ("Foreground", "Background", "Orphan")

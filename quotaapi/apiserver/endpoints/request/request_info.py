@@ -94,17 +94,7 @@ def _resource_request(method: str, path: str, query: str, parts: list[str], serv
     valid = valid and len(parts) <= 3
     verb = _verb(method, name, query, watched=watched)
     return RequestInfo(
-        method,
-        path,
-        query,
-        verb,
-        resource,
-        namespace,
-        name,
-        subresource,
-        valid,
-        served.group,
-        served.version,
+        method, path, query, verb, resource, namespace, name, subresource, valid, served.group, served.version
     )
 
 

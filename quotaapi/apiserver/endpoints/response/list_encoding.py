@@ -37,10 +37,7 @@ class LongObject:
         return {key: value for key, value in self.around.items() if key != self.long}
 
     async def encoded(
-        self,
-        offload: ThreadOffload,
-        encode: Callable[[list[Object]], bytes],
-        part_bytes: int = PIECE_BYTES,
+        self, offload: ThreadOffload, encode: Callable[[list[Object]], bytes], part_bytes: int = PIECE_BYTES
     ) -> AsyncIterator[bytes]:
         """Yields the encoded entries of the long field, one chunk at a time.
 

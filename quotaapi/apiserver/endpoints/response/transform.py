@@ -124,13 +124,7 @@ class StoredRow:
 class Tables:
     """Builds the Table responses for one request or watch."""
 
-    def __init__(
-        self,
-        resource: Resource,
-        version: str,
-        include: IncludeObject,
-        clock: Callable[[], datetime],
-    ) -> None:
+    def __init__(self, resource: Resource, version: str, include: IncludeObject, clock: Callable[[], datetime]) -> None:
         self._resource = resource
         self._version = version
         self._include = include
@@ -199,12 +193,7 @@ async def write_response(
 
 
 async def object_response(
-    exchange: Exchange,
-    resource: Resource,
-    item: Stored,
-    representation: Representation,
-    *,
-    status: int = 200,
+    exchange: Exchange, resource: Resource, item: Stored, representation: Representation, *, status: int = 200
 ) -> web.Response:
     """Returns a response that contains one object. A large object is converted in a thread."""
     size = len(item.body)
@@ -214,12 +203,7 @@ async def object_response(
 
 
 def _one(
-    exchange: Exchange,
-    resource: Resource,
-    item: Stored,
-    representation: Representation,
-    *,
-    status: int,
+    exchange: Exchange, resource: Resource, item: Stored, representation: Representation, *, status: int
 ) -> web.Response:
     if representation.shape is Shape.OBJECT:
         return respond.stored(exchange, item.json(), representation, status=status)
@@ -288,10 +272,7 @@ def _shaped(exchange: Exchange, resource: Resource, found: Page, representation:
             "items": None,  # kube-apiserver encodes an empty list as null here.
         }
         return LongObject(
-            around,
-            "items",
-            records,
-            lambda batch: [partial(record.object(), version) for record in batch],
+            around, "items", records, lambda batch: [partial(record.object(), version) for record in batch]
         )
     around = {
         "kind": resource.list_kind,

@@ -104,12 +104,7 @@ class WatchEncoder:
     """
 
     def __init__(
-        self,
-        resource: Resource,
-        representation: Representation,
-        tables: Tables | None,
-        form: str,
-        cache: LineCache,
+        self, resource: Resource, representation: Representation, tables: Tables | None, form: str, cache: LineCache
     ) -> None:
         self._resource = resource
         self._version = representation.version
@@ -170,11 +165,7 @@ class WatchEncoder:
         metadata: dict[str, Any] = {"resourceVersion": str(resource_version)}
         if ends_initial_events:
             metadata["annotations"] = {INITIAL_EVENTS_END: "true"}
-        obj: Object = {
-            "kind": self._resource.kind,
-            "apiVersion": self._resource.api_version,
-            "metadata": metadata,
-        }
+        obj: Object = {"kind": self._resource.kind, "apiVersion": self._resource.api_version, "metadata": metadata}
         if self._tables is not None:
             obj = self._tables.of((), metadata, columns=self._take_columns())
         elif not self._plain:

@@ -37,10 +37,7 @@ from aiohttp import web
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
-from quotaapi.apiserver.endpoints.request.list_options import (
-    WatchQuery,
-    watch_query,
-)
+from quotaapi.apiserver.endpoints.request.list_options import WatchQuery, watch_query
 from quotaapi.apiserver.endpoints.request.negotiation import Representation, Shape, streamed
 from quotaapi.apiserver.endpoints.response import respond, streaming, transform
 from quotaapi.apiserver.endpoints.watch.encoder import (

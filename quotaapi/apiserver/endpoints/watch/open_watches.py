@@ -27,9 +27,7 @@ _SIZES = metrics.histogram(
     buckets=[1024 * 2**power for power in range(8)],
 )
 _INIT_EVENTS = metrics.counter(
-    "apiserver_init_events_total",
-    "Number of objects sent to watches as their initial state.",
-    ("group", "resource"),
+    "apiserver_init_events_total", "Number of objects sent to watches as their initial state.", ("group", "resource")
 )
 
 
@@ -55,11 +53,7 @@ class OpenWatches:
     """
 
     def __init__(
-        self,
-        random: Random,
-        *,
-        min_request_timeout_seconds: float = 1800.0,
-        bookmark_seconds: float = 60.0,
+        self, random: Random, *, min_request_timeout_seconds: float = 1800.0, bookmark_seconds: float = 60.0
     ) -> None:
         """Creates a tracker with no open watches. `random` is used to spread out the timeouts and bookmarks
         of different watches.

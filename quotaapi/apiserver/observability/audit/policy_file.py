@@ -10,14 +10,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Anything, Boolean, ListOf, String, Struct
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.values import Object
-from quotaapi.apiserver.observability.audit.policy import (
-    LEVEL_NAMES,
-    STAGES,
-    GroupResources,
-    Level,
-    Recording,
-    Rule,
-)
+from quotaapi.apiserver.observability.audit.policy import LEVEL_NAMES, STAGES, GroupResources, Level, Recording, Rule
 from quotaapi.apiserver.options.config_file import ConfigFileError, read_config_file
 
 _LEVELS: Final = dict(zip(LEVEL_NAMES, Level, strict=True))
@@ -68,20 +61,14 @@ def _rule(rule: Object, policy: Object) -> Rule:
 
     omits = bool({**policy, **rule}.get("omitManagedFields"))
     return Rule(
-        Recording(
-            _LEVELS[rule["level"]],
-            names("omitStages") | frozenset(policy.get("omitStages", ())),
-            omits,
-        ),
+        Recording(_LEVELS[rule["level"]], names("omitStages") | frozenset(policy.get("omitStages", ())), omits),
         names("users"),
         names("userGroups"),
         names("verbs"),
         names("namespaces"),
         tuple(
             GroupResources(
-                entry.get("group", ""),
-                tuple(entry.get("resources", ())),
-                frozenset(entry.get("resourceNames", ())),
+                entry.get("group", ""), tuple(entry.get("resources", ())), frozenset(entry.get("resourceNames", ()))
             )
             for entry in rule.get("resources", ())
         ),

@@ -12,12 +12,7 @@ _DEFAULT_ENDPOINT: Final = "localhost:4317"
 _MILLION: Final = 1_000_000
 _API_VERSIONS: Final = tuple(f"apiserver.config.k8s.io/{version}" for version in ("v1", "v1beta1", "v1alpha1"))
 _SCHEMA: Final = Schema(
-    Struct(
-        fields={
-            "endpoint": String(min_length=1),
-            "samplingRatePerMillion": Integer(minimum=0, maximum=_MILLION),
-        }
-    )
+    Struct(fields={"endpoint": String(min_length=1), "samplingRatePerMillion": Integer(minimum=0, maximum=_MILLION)})
 )
 
 
@@ -38,6 +33,5 @@ def read_configuration(path: Path) -> TracingConfiguration:
     """Reads a tracing configuration file. Raises ConfigFileError if it is invalid, or OSError if it is unreadable."""
     found = read_config_file(path, "TracingConfiguration", _API_VERSIONS, _SCHEMA)
     return TracingConfiguration(
-        found.get("endpoint", _DEFAULT_ENDPOINT),
-        found.get("samplingRatePerMillion", 0) / _MILLION,
+        found.get("endpoint", _DEFAULT_ENDPOINT), found.get("samplingRatePerMillion", 0) / _MILLION
     )

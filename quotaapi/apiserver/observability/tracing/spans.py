@@ -42,13 +42,7 @@ class Spans:
         self._propagator = TraceContextTextMapPropagator()
         self._clock_offset = clock_offset
 
-    def record(
-        self,
-        name: str,
-        trace: Trace,
-        parent: Mapping[str, str],
-        attributes: Mapping[str, str | int],
-    ) -> None:
+    def record(self, name: str, trace: Trace, parent: Mapping[str, str], attributes: Mapping[str, str | int]) -> None:
         """Records a span for a finished request, with a child span for each step.
 
         `trace` is the server's own timing of the request's steps. `parent` contains the W3C trace headers
@@ -61,11 +55,7 @@ class Spans:
 
         begun = unix(trace.started)
         whole = self._tracer.start_span(
-            name,
-            self._propagator.extract(parent),
-            SpanKind.SERVER,
-            attributes=attributes,
-            start_time=begun,
+            name, self._propagator.extract(parent), SpanKind.SERVER, attributes=attributes, start_time=begun
         )
         if whole.is_recording():
             inside = set_span_in_context(whole)

@@ -17,22 +17,24 @@ from quotaapi.console.plugin.why.needs import Doubt, Need
 from quotaapi.console.plugin.why.pricing import WITH_AMOUNTS, Pricing, built_in_usage, is_custom
 from quotaapi.console.plugin.why.workload_review import WorkloadReview
 
-_PASSIVE: Final = frozenset({
-    GROUP,
-    "cert-manager.io",
-    "cilium.io",
-    "external-secrets.io",
-    "networking.istio.io",
-    "route.openshift.io",
-    "secrets-store.csi.x-k8s.io",
-    "security.istio.io",
-    "traefik.io",
-    "LocalQueue",
-    "PodMonitor",
-    "PrometheusRule",
-    "SealedSecret",
-    "ServiceMonitor",
-})  # fmt: skip
+_PASSIVE: Final = frozenset(
+    {
+        GROUP,
+        "cert-manager.io",
+        "cilium.io",
+        "external-secrets.io",
+        "networking.istio.io",
+        "route.openshift.io",
+        "secrets-store.csi.x-k8s.io",
+        "security.istio.io",
+        "traefik.io",
+        "LocalQueue",
+        "PodMonitor",
+        "PrometheusRule",
+        "SealedSecret",
+        "ServiceMonitor",
+    }
+)
 """API groups and kinds of custom resources that many charts contain, and that run no workloads."""
 
 _KUBERNETES: Final = (

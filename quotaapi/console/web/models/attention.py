@@ -39,12 +39,7 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.model.charged import ChargedObject
 from quotaapi.console.model.grant_effects import more_text
-from quotaapi.console.model.limits import (
-    AppliedBudget,
-    AppliedLimit,
-    applied_limits,
-    hard_limits,
-)
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_limits, hard_limits
 from quotaapi.console.readers.evictions import Eviction, Evictions
 from quotaapi.console.readers.refusals import Refusal
 from quotaapi.console.text.display import why_not_enforced
@@ -188,15 +183,7 @@ def eviction_items(evictions: Evictions) -> Iterator[Item]:
         count = amount_phrase("pods", f"{len(pods):,}")
         text = f"{'' if evictions.complete else 'At least '}{count} will be evicted, starting"
         link = f"/quotas/{quota}#evictions"
-        yield Item(
-            Topic.EVICTIONS,
-            Rank.EVICTION,
-            "Eviction",
-            quota,
-            link,
-            text,
-            format_rfc3339(pods[0].time),
-        )
+        yield Item(Topic.EVICTIONS, Rank.EVICTION, "Eviction", quota, link, text, format_rfc3339(pods[0].time))
 
 
 def warning_items(warnings: Iterable[str]) -> Iterator[Item]:
@@ -272,10 +259,7 @@ def unenforced_items(quotas: Iterable[RawAnyQuota]) -> Iterator[Item]:
     by_cause = defaultdict[tuple[Rank, str, str], list[str]](list)
     for quota in quotas:
         condition = enforced_condition(quota) or {}
-        if why_not_enforced(quota) and condition.get("reason") not in (
-            QUOTA_ONLY_WARNS,
-            METER_ONLY_WARNS,
-        ):
+        if why_not_enforced(quota) and condition.get("reason") not in (QUOTA_ONLY_WARNS, METER_ONLY_WARNS):
             name = quota_name_of(quota) if "quotaRef" in quota["spec"] else full_name(quota)
             by_cause[*_doubt(condition), condition["message"]].append(name)
     for (rank, badge, message), names in by_cause.items():

@@ -9,13 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeVar
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
-from apis.garden.v1beta1.common.metric_names import (
-    COST,
-    OTHER_ACCELERATORS,
-    canonical_metric,
-    counts_as,
-    measured,
-)
+from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, canonical_metric, counts_as, measured
 from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.model.charged import CLUSTER, ChargedObject
@@ -90,12 +84,7 @@ def charged_columns(
     return [
         TableColumn("name", "Name", name),
         TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
-        TableColumn(
-            "namespace",
-            "Namespace",
-            lambda row: namespace_cell(row.namespace),
-            shown=show_namespace,
-        ),
+        TableColumn("namespace", "Namespace", lambda row: namespace_cell(row.namespace), shown=show_namespace),
         TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
         *([_BINDING] if not rows or any(row.binding for row in rows) else ()),
@@ -122,10 +111,7 @@ def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
     does.
     """
     metrics = {metric for by_metric in amounts for metric, nanos in by_metric.items() if nanos}
-    return next(
-        (key for key in (COST, _GPUS.key) if any(counts_as(metric, key) for metric in metrics)),
-        "cpu",
-    )
+    return next((key for key in (COST, _GPUS.key) if any(counts_as(metric, key) for metric in metrics)), "cpu")
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
@@ -142,10 +128,7 @@ def largest_by(query: Mapping[str, str], key: str) -> str:
 
 
 def amount_columns(
-    rows: Sequence[T],
-    amounts: Callable[[T], Mapping[str, int]],
-    currency: str,
-    total: Mapping[str, int] | None = None,
+    rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], currency: str, total: Mapping[str, int] | None = None
 ) -> list[TableColumn[T]]:
     """Returns a table column for each metric that the rows use.
 
@@ -175,9 +158,7 @@ def amount_columns(
 
 
 def pending_columns(
-    rows: Sequence[T],
-    amounts: Callable[[T], Mapping[str, int]],
-    total: Mapping[str, int] | None = None,
+    rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], total: Mapping[str, int] | None = None
 ) -> list[TableColumn[T]]:
     """Returns the columns for the usage of pending objects, which count against quotas but aren't running
     yet.

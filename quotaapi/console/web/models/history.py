@@ -21,14 +21,7 @@ from apis.meta.types.units import ZERO, NanoHours
 from quotaapi.console.model.bill_values import Bill, BillRow
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.text.display import day_text
-from quotaapi.console.web.models.plot import (
-    Plot,
-    Point,
-    Shape,
-    level_line,
-    period_plot,
-    period_points,
-)
+from quotaapi.console.web.models.plot import Plot, Point, Shape, level_line, period_plot, period_points
 
 MAX_SERIES: Final = 6
 """The maximum number of series, because more colours are hard to tell apart. Further namespaces are merged
@@ -101,11 +94,7 @@ class History:
         If the namespaces share a limit, each day's value is the sum of their spending. Otherwise it is the
         highest spending of any one namespace.
         """
-        days = zip(
-            [0.0] * len(self.hours),
-            *(self.spent(metric, namespace) for namespace in namespaces),
-            strict=True,
-        )
+        days = zip([0.0] * len(self.hours), *(self.spent(metric, namespace) for namespace in namespaces), strict=True)
         return [sum(day) if shared else max(day) for day in days]
 
 
@@ -155,10 +144,7 @@ class Chart:
             shapes.append(level_line(f"level-{number}", value, text))
         columns = self.columns.items()
         tooltips = [
-            [
-                self.period(index),
-                *(f"{name}: {self.text(values[index])}" for name, values in columns),
-            ]
+            [self.period(index), *(f"{name}: {self.text(values[index])}" for name, values in columns)]
             for index in range(len(self.periods))
         ]
         is_money = self.metric == COST
@@ -252,16 +238,4 @@ def chart(history: History, metric: str, levels: Iterable[ChartLine], *, shared:
     stacked = shared or len(series) == 1
     currency = unit_suffix(COST, history.currency)
     remark = "so far" if history.ongoing else "in part" if len(history.hours) % step else ""
-    return Chart(
-        metric,
-        unit > 1,
-        total,
-        step,
-        periods,
-        history.last,
-        series,
-        lines,
-        stacked,
-        currency,
-        remark,
-    )
+    return Chart(metric, unit > 1, total, step, periods, history.last, series, lines, stacked, currency, remark)

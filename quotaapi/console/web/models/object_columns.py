@@ -70,26 +70,14 @@ def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
     return (
         TableColumn("name", "Request", _request_name),
         _exported("Requested by", "status", "requestedBy"),
-        TableColumn(
-            "created",
-            "Created",
-            lambda request: Cell(request["metadata"]["creationTimestamp"]),
-            "time",
-        ),
+        TableColumn("created", "Created", lambda request: Cell(request["metadata"]["creationTimestamp"]), "time"),
         TableColumn("quota", "Quota", lambda request: Cell(quota_name_of(request)), shown=False),
         TableColumn(
-            "terms",
-            "Requested",
-            lambda request: Cell(_terms(request["spec"], currency), note=quota_name_of(request)),
+            "terms", "Requested", lambda request: Cell(_terms(request["spec"], currency), note=quota_name_of(request))
         ),
         TableColumn("reason", "Reason", lambda request: Cell(request["spec"]["reason"]), "prose"),
         TableColumn("phase", "Decision", lambda request: _decision(request, currency)),
-        TableColumn(
-            "granted",
-            "Granted",
-            lambda request: Cell(_decision(request, currency).note),
-            shown=False,
-        ),
+        TableColumn("granted", "Granted", lambda request: Cell(_decision(request, currency).note), shown=False),
         _exported("Decided by", "status", "decidedBy"),
     )
 

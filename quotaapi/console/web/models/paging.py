@@ -33,11 +33,7 @@ class Excerpt(Generic[T]):
 
 
 def excerpt(
-    rows: Sequence[T],
-    query: Mapping[str, str],
-    key: str,
-    text: Callable[[T], str],
-    size: int = PAGE_SIZE,
+    rows: Sequence[T], query: Mapping[str, str], key: str, text: Callable[[T], str], size: int = PAGE_SIZE
 ) -> Excerpt[T]:
     """Filters the rows by the search in `query`, and returns the requested page.
 

@@ -101,12 +101,7 @@ def quota_table(
         TableColumn("runs-out", "Runs out", _end_cell, "expiry"),
         TableColumn("refusals", "Refusals", _refusals_cell, "number", "7 days", overlaps=True),
         TableColumn("enforced", "Enforcement", _enforcement_cell, shown=False),
-        TableColumn(
-            "contact",
-            "Contact",
-            lambda row: Cell(text_at(row.quota, "spec", "contact")),
-            shown=False,
-        ),
+        TableColumn("contact", "Contact", lambda row: Cell(text_at(row.quota, "spec", "contact")), shown=False),
     ]
     is_list = query.get(_KEY) or query.get(f"{_KEY}-sort")
     return table(_KEY, columns, rows if is_list else tree, query, page_size=LONG_PAGE)
@@ -145,13 +140,7 @@ def _name_cell(row: QuotaRow) -> Cell:
     notes = [f"within {row.parent}"] if row.parent and not row.depth else []
     if not is_shared(row.quota):
         notes.append("limits each namespace")
-    return Cell(
-        row.name,
-        link=row.link,
-        note=" · ".join(notes),
-        badge=_enforcement_cell(row),
-        depth=row.depth,
-    )
+    return Cell(row.name, link=row.link, note=" · ".join(notes), badge=_enforcement_cell(row), depth=row.depth)
 
 
 def _selector_cell(row: QuotaRow) -> Cell:

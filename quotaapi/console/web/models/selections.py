@@ -39,10 +39,7 @@ def preview(selector: Object, before: Object | None, namespaces: Namespaces | No
     found = [f"It selects {count}: {some_names(now, MAX_NAMED)}." if now else "It doesn't select any namespace."]
     if before is not None:
         old = set(selected(before, namespaces))
-        for verb, names in (
-            ("Newly selected", set(now) - old),
-            ("No longer limited", old - set(now)),
-        ):
+        for verb, names in (("Newly selected", set(now) - old), ("No longer limited", old - set(now))):
             if names:
                 found.append(f"{verb}: {some_names(names, MAX_NAMED)}.")
     return [*found, *unknown_labels(selector, namespaces)]

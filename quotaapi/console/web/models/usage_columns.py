@@ -14,14 +14,7 @@ from apis.meta.unstructured import text_at
 from quotaapi.console.model.limits import AppliedLimit
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.web.models.columns import amount_columns, pending_columns
-from quotaapi.console.web.models.tables import (
-    Cell,
-    Table,
-    TableColumn,
-    share_column,
-    summed_column,
-    table,
-)
+from quotaapi.console.web.models.tables import Cell, Table, TableColumn, share_column, summed_column, table
 
 
 def ledger_columns(
@@ -83,10 +76,6 @@ def _columns(
 
 
 def _count(
-    key: str,
-    title: str,
-    rows: Sequence[UsageRow],
-    total: UsageRow | None,
-    count: Callable[[UsageRow], int],
+    key: str, title: str, rows: Sequence[UsageRow], total: UsageRow | None, count: Callable[[UsageRow], int]
 ) -> TableColumn[UsageRow]:
     return summed_column(key, title, PlainUnit.of("pods"), rows, count, count(total) if total else None)

@@ -22,9 +22,7 @@ from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.readers.refusals import Refusal, RefusalQuery, read_refusals
-from quotaapi.console.readers.usage_reports import (
-    UsageQuery,
-)
+from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.text.names import full_name, namespace_and_name
 from quotaapi.console.web.models import attention
 from quotaapi.console.web.models.attention import MAX_LISTED, Item, Topic

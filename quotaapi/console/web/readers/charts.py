@@ -27,13 +27,7 @@ from quotaapi.console.model.limits import hard_limits
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers.bills import BillQuery, read_bill, scope_of
 from quotaapi.console.text.names import namespace_and_name, quota_name_of
-from quotaapi.console.web.models.history import (
-    Chart,
-    ChartLine,
-    History,
-    chart,
-    daily_totals,
-)
+from quotaapi.console.web.models.history import Chart, ChartLine, History, chart, daily_totals
 from quotaapi.console.web.readers import consumers
 from quotaapi.console.web.visit import Visit
 
@@ -144,11 +138,7 @@ def _metrics(visit: Visit, specs: Sequence[RawAnyQuotaSpec], recent: History) ->
 
 
 def _levels(
-    metric: str,
-    spec: RawAnyQuotaSpec,
-    limits: Mapping[str, str],
-    budgets: Mapping[str, str],
-    whose: str,
+    metric: str, spec: RawAnyQuotaSpec, limits: Mapping[str, str], budgets: Mapping[str, str], whose: str
 ) -> list[ChartLine]:
     """Returns the horizontal lines for a metric's chart.
 

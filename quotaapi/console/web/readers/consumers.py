@@ -15,10 +15,7 @@ from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.readers.bills import BillQuery, read_bills
-from quotaapi.console.readers.usage_reports import (
-    read_usage,
-    usage_scope_of,
-)
+from quotaapi.console.readers.usage_reports import read_usage, usage_scope_of
 from quotaapi.console.web.models.columns import main_measure
 from quotaapi.console.web.models.month_chart import MonthChart, month_chart
 from quotaapi.console.web.visit import Visit

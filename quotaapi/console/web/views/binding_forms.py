@@ -205,9 +205,7 @@ async def end_access(visit: Visit) -> Screen:
             for ending in bindings:
                 options = {"preconditions": {"uid": ending["metadata"]["uid"]}}
                 await visit.call(
-                    "DELETE",
-                    path_of(BINDING_PLURALS[ending["kind"]], *namespace_and_name(ending)),
-                    options,
+                    "DELETE", path_of(BINDING_PLURALS[ending["kind"]], *namespace_and_name(ending)), options
                 )
             raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
     elif visit.posted:

@@ -185,10 +185,7 @@ async def _extend(visit: Visit, shoot: Object, until: datetime) -> None:
     opened the form.
     """
     if visit.form.get("uid") != shoot["metadata"]["uid"]:
-        raise ConsoleError(
-            "The cluster was replaced by a new one with the same name. Check its expiration above.",
-            409,
-        )
+        raise ConsoleError("The cluster was replaced by a new one with the same name. Check its expiration above.", 409)
     # Without the precondition, this could undo a longer extension that was stored since the read.
     unchanged = {"resourceVersion": shoot["metadata"]["resourceVersion"]}
     patch = {"metadata": unchanged | {"annotations": {EXPIRATION: format_rfc3339(until)}}}

@@ -241,11 +241,7 @@ def _spec(form: Mapping[str, str], bill: Bill | None) -> Object:
     metric = form.get("more.metric") or COST
     sign = "" if form.get("more.direction") == "charge" else "-"
     suffix = "Gi" if _unit(metric, bill).is_size else ""
-    return spec | {
-        "namespace": namespace,
-        "date": form["spec.date"],
-        "metrics": {metric: sign + amount + suffix},
-    }
+    return spec | {"namespace": namespace, "date": form["spec.date"], "metrics": {metric: sign + amount + suffix}}
 
 
 def _days(form: Mapping[str, str]) -> DayRange | None:

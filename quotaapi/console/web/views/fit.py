@@ -31,14 +31,7 @@ from quotaapi.console.web.models.form_fields import Form, amounts, integer, name
 from quotaapi.console.web.readers import pickers
 from quotaapi.console.web.visit import Screen, Visit
 
-_DEFAULTS: Final = {
-    "binding": "",
-    "machine": "",
-    "volume": "",
-    "least": "1",
-    "most": "2",
-    "size": "20",
-}
+_DEFAULTS: Final = {"binding": "", "machine": "", "volume": "", "least": "1", "most": "2", "size": "20"}
 _MAX_GROUPS: Final = 3
 _MAX_TYPES: Final = 6
 """Limits the search for alternative machine types, because each attempt costs a QuotaReview.
@@ -64,11 +57,7 @@ async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dic
     """Sends a QuotaReview for the cluster, and returns the template variables that display the result."""
     review = await _review(visit, {"shoot": shoot})
     applied = (
-        cast(
-            "list[RawAppliedQuota] | None",
-            await if_allowed(visit.items("appliedquotas", visit.namespace)),
-        )
-        or []
+        cast("list[RawAppliedQuota] | None", await if_allowed(visit.items("appliedquotas", visit.namespace))) or []
     )
     needs = fitting.needs_of_review(review, applied)
     headroom = fitting.headroom_of_review(review, applied)
@@ -164,11 +153,7 @@ def _reason(shoot: Object) -> str:
 
 
 async def _other_types(
-    visit: Visit,
-    shoot: Object,
-    needs: Sequence[fitting.Need],
-    headroom: Headroom,
-    offered: Sequence[Object],
+    visit: Visit, shoot: Object, needs: Sequence[fitting.Need], headroom: Headroom, offered: Sequence[Object]
 ) -> dict[str, list[Object]]:
     """Finds alternative machine types for each worker group.
 

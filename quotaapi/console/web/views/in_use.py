@@ -30,20 +30,10 @@ from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.model.headroom import headroom_by_binding
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
 from quotaapi.console.readers import object_reader, quota_reader
-from quotaapi.console.readers.usage_reports import (
-    UsageQuery,
-    read_usage,
-    read_usages,
-    usage_scope_of,
-)
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usage, read_usages, usage_scope_of
 from quotaapi.console.web.models.attention import WEEK
 from quotaapi.console.web.models.breakdowns import Choice, Filters, workload_cell
-from quotaapi.console.web.models.columns import (
-    NO_QUOTA,
-    charged_columns,
-    first_order,
-    largest_by,
-)
+from quotaapi.console.web.models.columns import NO_QUOTA, charged_columns, first_order, largest_by
 from quotaapi.console.web.models.paging import LONG_PAGE
 from quotaapi.console.web.models.tables import Cell, Table, TableColumn, table
 from quotaapi.console.web.models.usage_columns import group_columns, ledger_columns, shared_table
@@ -162,12 +152,7 @@ def _ledgers(visit: Visit, found: Breakdown[UsageReport]) -> Table[UsageRow]:
     if usage.group_by == BY_NAMESPACE:
         # The overview searches this column to list the namespaces without a quota.
         columns.append(
-            TableColumn(
-                "quotas",
-                "Selected by",
-                lambda row: Cell(" ".join(row.quotas) or NO_QUOTA),
-                shown=False,
-            )
+            TableColumn("quotas", "Selected by", lambda row: Cell(" ".join(row.quotas) or NO_QUOTA), shown=False)
         )
     return table("usage", columns, usage.rows, visit.query, order=f"-{measure}", page_size=LONG_PAGE)
 

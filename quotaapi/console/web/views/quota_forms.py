@@ -27,10 +27,7 @@ from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models import selections
 from quotaapi.console.web.models.budget_fields import OTHER_BUDGET, budget_hints
-from quotaapi.console.web.models.consequences import (
-    consequences,
-    when_spent_consequences,
-)
+from quotaapi.console.web.models.consequences import consequences, when_spent_consequences
 from quotaapi.console.web.models.form_fields import (
     MORE_METRICS,
     PARENT,
@@ -161,10 +158,7 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
     tree = await read_tree(visit, parent) if parent else None
     parent_limits = tree.root.limits if tree else ()
     if selects:
-        named = {
-            *stored.get("metrics", ()),
-            *(limit.metric for limit in parent_limits if not limit.period),
-        }
+        named = {*stored.get("metrics", ()), *(limit.metric for limit in parent_limits if not limit.period)}
         hints = {metric: "" for metric in sorted(named) if metric not in TEAM_METRICS} | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
     namespace = visit.form.get("metadata.namespace", "")

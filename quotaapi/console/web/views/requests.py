@@ -164,8 +164,7 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, vers
     """Stores the decision and redirects, or returns the effects that must be confirmed first."""
     if "decidedBy" in request["status"] and visit.form.get("version") != version:
         raise ConsoleError(
-            "Someone has changed the decision in the meantime. Review it above, and then try again.",
-            409,
+            "Someone has changed the decision in the meantime. Review it above, and then try again.", 409
         )
     path = _approval_path(visit)
     if visit.form.get("confirm") != fingerprint(decision):

@@ -13,10 +13,7 @@ from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usages
-from quotaapi.console.web.models.columns import (
-    charged_columns,
-    namespace_cell,
-)
+from quotaapi.console.web.models.columns import charged_columns, namespace_cell
 from quotaapi.console.web.models.object_columns import request_columns
 from quotaapi.console.web.models.tables import Cell, Table, TableColumn, matching_rows, table
 from quotaapi.console.web.readers import listings
@@ -45,20 +42,9 @@ async def results(visit: Visit) -> Screen:
         quotas=_found("quotas", _QUOTA_COLUMNS, await _quotas(visit), visit, words),
         namespaces=_found("namespaces", _NAMESPACE_COLUMNS, await _namespaces(visit), visit, words),
         owners=_found("owners", _OWNER_COLUMNS, sorted(owners.items()), visit, words),
-        clusters=table(
-            "clusters",
-            charged_columns(clusters, visit.currency),
-            clusters,
-            visit.query,
-            order="name",
-        ),
+        clusters=table("clusters", charged_columns(clusters, visit.currency), clusters, visit.query, order="name"),
         objects=table(
-            "objects",
-            charged_columns(others, visit.currency),
-            others,
-            visit.query,
-            order="name",
-            cut_off=found.cut_off,
+            "objects", charged_columns(others, visit.currency), others, visit.query, order="name", cut_off=found.cut_off
         ),
         requests=listings.table_of_requests(visit, requests),
     )
@@ -77,10 +63,7 @@ async def _namespaces(visit: Visit) -> list[str]:
 async def _quotas(visit: Visit) -> list[Cell]:
     """Returns a cell for each of the user's own quotas, and for each quota that applies to their namespace."""
     applied = (
-        cast(
-            "list[RawAppliedQuota] | None",
-            await if_allowed(visit.items("appliedquotas", visit.home)),
-        )
+        cast("list[RawAppliedQuota] | None", await if_allowed(visit.items("appliedquotas", visit.home)))
         if visit.home
         else None
     )
@@ -104,9 +87,7 @@ _QUOTA_COLUMNS = (
 )
 _OWNER_COLUMNS = (
     TableColumn[tuple[str, int]](
-        "name",
-        "Owner",
-        lambda row: Cell(row[0], link=f"/usage?{urlencode({'within': f'creator={row[0]}'})}"),
+        "name", "Owner", lambda row: Cell(row[0], link=f"/usage?{urlencode({'within': f'creator={row[0]}'})}")
     ),
     TableColumn[tuple[str, int]]("count", "Clusters", lambda row: Cell(str(row[1]), Decimal(row[1])), "number"),
 )

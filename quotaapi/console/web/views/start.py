@@ -46,10 +46,7 @@ async def start(visit: Visit) -> Screen:
     quotas = await quota_reader.own_quotas(visit, namespace)
     may_create = await visit.may("create", "quotas", namespace)
     if not visit.everywhere and not may_create:
-        applied = cast(
-            "list[RawAppliedQuota] | None",
-            await if_allowed(visit.items("appliedquotas", namespace)),
-        )
+        applied = cast("list[RawAppliedQuota] | None", await if_allowed(visit.items("appliedquotas", namespace)))
         if applied or (applied is not None and not quotas):
             return await _for_user(visit, applied)
     return await _overview(visit, namespace, quotas, may_create=may_create)
@@ -109,9 +106,6 @@ async def _own_namespaces(visit: Visit) -> list[str]:
     user may list them.
     """
     requests = await if_allowed(visit.items("quotarequests")) or ()
-    names = [
-        *(quota_of(request)[0] for request in requests),
-        *(await pickers.namespaces(visit) or ()),
-    ]
+    names = [*(quota_of(request)[0] for request in requests), *(await pickers.namespaces(visit) or ())]
     tried = list(dict.fromkeys(names))[:_MAX_TRIED]
     return sorted([name for name in tried if await has_rights(visit, name)])

@@ -19,12 +19,7 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import ChargedObject
 from quotaapi.console.model.fullness import Fullness, in_use, of_namespace, of_quota
-from quotaapi.console.model.headroom import (
-    active_grants,
-    grants_of,
-    headroom_by_binding,
-    quota_to_request,
-)
+from quotaapi.console.model.headroom import active_grants, grants_of, headroom_by_binding, quota_to_request
 from quotaapi.console.model.limits import applied_budgets, is_shared, tightest_budgets
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.division import read_trees

@@ -67,10 +67,7 @@ def _candidates(sources: ReportSources, scope: ReportScope, first: date, last: d
 
 
 def _is_of_predecessor(booking: Booking, scope: ReportScope) -> bool:
-    has_other_uid = bool(scope.namespace_uid) and booking.namespace_uid not in (
-        "",
-        scope.namespace_uid,
-    )
+    has_other_uid = bool(scope.namespace_uid) and booking.namespace_uid not in ("", scope.namespace_uid)
     return has_other_uid or booking.since < scope.since
 
 

@@ -17,11 +17,7 @@ from quotaapi.quotaserver.reports.sources import ReportSources
 
 
 async def read_gaps(
-    sources: ReportSources,
-    query: BillQuery,
-    last: date,
-    books: Mapping[str, Books],
-    billed: Set[str],
+    sources: ReportSources, query: BillQuery, last: date, books: Mapping[str, Books], billed: Set[str]
 ) -> list[Gap]:
     """Returns the gaps of a bill that ends on the day `last`, including ongoing ones. Raises Unavailable.
 

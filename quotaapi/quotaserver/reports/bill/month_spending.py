@@ -24,12 +24,7 @@ class MonthSpending:
     """
 
     def __init__(
-        self,
-        first: date,
-        last: date,
-        books: Mapping[str, Books],
-        records: Iterable[Record],
-        items: Iterable[Record],
+        self, first: date, last: date, books: Mapping[str, Books], records: Iterable[Record], items: Iterable[Record]
     ) -> None:
         self.first = first
         self.last = last

@@ -5,12 +5,7 @@ from datetime import date, datetime
 
 from apis.garden.v1beta1.common.metric_names import COST, counts_as
 from apis.garden.v1beta1.reports.bill import DAY, MAX_PAGE_ROWS
-from apis.garden.v1beta1.reports.groupings import (
-    BY_CLUSTER,
-    BY_ITEM,
-    BY_NAMESPACE,
-    Groupings,
-)
+from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_ITEM, BY_NAMESPACE, Groupings
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (

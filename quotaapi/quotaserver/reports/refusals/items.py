@@ -52,11 +52,7 @@ def _quota_field(quota: str) -> Object:
 
 
 def _tally_fields(action: Action, tally: Tally) -> Object:
-    return {
-        "action": action.value,
-        "count": tally.requests,
-        "lastTime": format_rfc3339(tally.last_time),
-    }
+    return {"action": action.value, "count": tally.requests, "lastTime": format_rfc3339(tally.last_time)}
 
 
 def _digest(identity: object) -> str:

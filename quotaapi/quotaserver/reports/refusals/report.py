@@ -15,12 +15,7 @@ from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
-from quotaapi.quotaserver.reports.parameters import (
-    day_range,
-    grouping_parameter,
-    invalid_token,
-    limit_parameter,
-)
+from quotaapi.quotaserver.reports.parameters import day_range, grouping_parameter, invalid_token, limit_parameter
 from quotaapi.quotaserver.reports.refusals.items import row_item, sum_item
 from quotaapi.quotaserver.reports.refusals.rows import Row, read_rows
 from quotaapi.quotaserver.reports.scope import ReportScope

@@ -36,10 +36,7 @@ def reported_limits(sources: ReportSources, record: Record, now: datetime) -> li
         item = _item(amount, quota, has_children=bool(children))
         if amount.period is None:
             nanos = used.get(amount.declared.metric, ZERO)
-            item |= {
-                "used": decimal_text(nanos),
-                "state": _state(nanos, amount.total, quota.warn_at),
-            }
+            item |= {"used": decimal_text(nanos), "state": _state(nanos, amount.total, quota.warn_at)}
         else:
             item |= {"period": amount.period.value, **budgets.get(amount.declared.shown, {})}
         items.append(item)

@@ -17,10 +17,7 @@ from apis.garden.v1beta1.common.metric_names import measured
 from apis.garden.v1beta1.reports.groupings import Groupings
 from apis.meta.values import Object
 from quotaapi.apiserver.pacing import pause
-from quotaapi.quotaserver.reports.parameters import (
-    Position,
-    continue_token,
-)
+from quotaapi.quotaserver.reports.parameters import Position, continue_token
 from quotaapi.quotaserver.reports.usage.query import UsageQuery
 
 MAX_AMOUNTS: Final = 25_000
@@ -94,15 +91,9 @@ class UsagePage:
                 break
             await pause()
         self._keep_first(len(rows))
-        fields: Object = {
-            "rows": rows,
-            "total": {"rowCount": self._row_count, **self._amounts(self.total)},
-        }
+        fields: Object = {"rows": rows, "total": {"rowCount": self._row_count, **self._amounts(self.total)}}
         if self._remainder_count:
-            fields["remainder"] = {
-                "rowCount": self._remainder_count,
-                **self._amounts(self._remainder),
-            }
+            fields["remainder"] = {"rowCount": self._remainder_count, **self._amounts(self._remainder)}
         return fields
 
     def token(self) -> str:

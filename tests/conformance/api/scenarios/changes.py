@@ -90,10 +90,7 @@ SCENARIOS: Scenarios = {
         post(quota(labels={"a": "1"})),
         patch([{"op": "add", "path": "/metadata/labels/b~1c", "value": "2"}], JSON_PATCH),
         patch(
-            [
-                {"op": "test", "path": "/spec/scope", "value": "secret"},
-                {"op": "remove", "path": "/metadata/labels"},
-            ],
+            [{"op": "test", "path": "/spec/scope", "value": "secret"}, {"op": "remove", "path": "/metadata/labels"}],
             JSON_PATCH,
         ),
         patch(

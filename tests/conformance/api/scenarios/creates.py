@@ -3,13 +3,7 @@
 from tests.conformance.api.steps import GROUP, NAMESPACE, QUOTAS, Scenarios, get, patch, post, quota
 
 SCENARIOS: Scenarios = {
-    "create-get-conflict": [
-        post(quota()),
-        get(QUOTAS + "/a"),
-        post(quota()),
-        get(QUOTAS + "/missing"),
-        get(QUOTAS),
-    ],
+    "create-get-conflict": [post(quota()), get(QUOTAS + "/a"), post(quota()), get(QUOTAS + "/missing"), get(QUOTAS)],
     "create-bad-names": [
         post(quota("UPPER")),
         post(quota("a_b")),
@@ -39,10 +33,7 @@ SCENARIOS: Scenarios = {
         post(quota("z", resourceVersion="7")),
         post({**quota("w"), "metadata": {"name": "w", "labels": {"a": 1}}}),
     ],
-    "generate-name": [
-        post(quota(None, generateName="gen-")),
-        post(quota(None, generateName="gen-")),
-    ],
+    "generate-name": [post(quota(None, generateName="gen-")), post(quota(None, generateName="gen-"))],
     "metadata-ignored-on-create": [
         post(
             {
@@ -68,20 +59,8 @@ SCENARIOS: Scenarios = {
             quota(
                 "b",
                 ownerReferences=[
-                    {
-                        "apiVersion": "v1",
-                        "kind": "Pod",
-                        "name": "p",
-                        "uid": "u1",
-                        "controller": True,
-                    },
-                    {
-                        "apiVersion": "v1",
-                        "kind": "Pod",
-                        "name": "q",
-                        "uid": "u2",
-                        "controller": True,
-                    },
+                    {"apiVersion": "v1", "kind": "Pod", "name": "p", "uid": "u1", "controller": True},
+                    {"apiVersion": "v1", "kind": "Pod", "name": "q", "uid": "u2", "controller": True},
                 ],
             )
         ),
@@ -92,18 +71,8 @@ SCENARIOS: Scenarios = {
         post({**quota(), "spec": {"metrics": {"cpu": "1"}}}),
         post({**quota(), "spec": {"scope": "galaxy", "metrics": {"cpu": "1"}}}),
         post({**quota(), "spec": {"scope": "project"}}),
-        post(
-            {
-                **quota(),
-                "spec": {"scope": "project", "metrics": {"cpu": "1"}, "clusterLifetimeDays": 0},
-            }
-        ),
-        post(
-            {
-                **quota(),
-                "spec": {"scope": "project", "metrics": {"cpu": "1"}, "clusterLifetimeDays": "7"},
-            }
-        ),
+        post({**quota(), "spec": {"scope": "project", "metrics": {"cpu": "1"}, "clusterLifetimeDays": 0}}),
+        post({**quota(), "spec": {"scope": "project", "metrics": {"cpu": "1"}, "clusterLifetimeDays": "7"}}),
         post({**quota(), "spec": {"scope": 5, "metrics": {"cpu": "1"}}}),
         post({**quota(), "spec": []}),
         post({**quota(), "spec": {"scope": "project", "metrics": []}}),

@@ -1,17 +1,6 @@
 """Scenarios of managedFields and server-side apply."""
 
-from tests.conformance.api.steps import (
-    APPLY,
-    QUOTAS,
-    Request,
-    Scenarios,
-    apply,
-    get,
-    patch,
-    post,
-    quota,
-    ready,
-)
+from tests.conformance.api.steps import APPLY, QUOTAS, Request, Scenarios, apply, get, patch, post, quota, ready
 
 SCENARIOS: Scenarios = {
     "managed-fields": [
@@ -76,9 +65,5 @@ SCENARIOS: Scenarios = {
         ),
         get(QUOTAS + "/a"),
     ],
-    "apply-no-op-keeps-version": [
-        apply(quota(), "alice"),
-        apply(quota(), "alice"),
-        apply(quota(), "alice"),
-    ],
+    "apply-no-op-keeps-version": [apply(quota(), "alice"), apply(quota(), "alice"), apply(quota(), "alice")],
 }

@@ -85,16 +85,8 @@ SCENARIOS: Scenarios = {
         post(quota("a"), save=IDENTITY),
         post(quota("b")),
         get(QUOTAS, query={"resourceVersion": "0"}, headers=METADATA_LIST),
-        get(
-            QUOTAS,
-            query={"resourceVersion": "{rv:a}", "resourceVersionMatch": "Exact"},
-            headers=METADATA_LIST,
-        ),
-        get(
-            QUOTAS,
-            query={"resourceVersion": "{rv:a}", "resourceVersionMatch": "NotOlderThan"},
-            headers=METADATA_LIST,
-        ),
+        get(QUOTAS, query={"resourceVersion": "{rv:a}", "resourceVersionMatch": "Exact"}, headers=METADATA_LIST),
+        get(QUOTAS, query={"resourceVersion": "{rv:a}", "resourceVersionMatch": "NotOlderThan"}, headers=METADATA_LIST),
         get(QUOTAS, query={"resourceVersionMatch": "Exact"}),
         get(QUOTAS, query={"resourceVersion": "0", "resourceVersionMatch": "Exact"}),
         get(QUOTAS, query={"resourceVersion": "{rv:a}", "resourceVersionMatch": "Bogus"}),
@@ -104,19 +96,12 @@ SCENARIOS: Scenarios = {
     "list-empty": [get(QUOTAS), get(QUOTAS, headers=TABLE), get(QUOTAS, headers=METADATA_LIST)],
     "table": [
         post(quota("a")),
-        get(
-            QUOTAS,
-            headers={"Accept": TABLE["Accept"] + ",application/json"},
-            query={"includeObject": "None"},
-        ),
+        get(QUOTAS, headers={"Accept": TABLE["Accept"] + ",application/json"}, query={"includeObject": "None"}),
         get(QUOTAS + "/a", headers=TABLE, query={"includeObject": "Metadata"}),
         get(QUOTAS + "/a", headers=TABLE, query={"includeObject": "Object"}),
         get(QUOTAS + "/a", headers=TABLE, query={"includeObject": "Bogus"}),
         get(QUOTAS, headers={"Accept": "application/json;as=Table;g=meta.k8s.io;v=v9"}),
-        get(
-            QUOTAS,
-            headers={"Accept": "application/json;as=Table;g=meta.k8s.io;v=v9,application/json"},
-        ),
+        get(QUOTAS, headers={"Accept": "application/json;as=Table;g=meta.k8s.io;v=v9,application/json"}),
     ],
     "partial-metadata": [
         post(quota("a", labels={"x": "y"})),
@@ -128,10 +113,7 @@ SCENARIOS: Scenarios = {
         post(quota()),
         get(QUOTAS + "/a", headers={"Accept": "text/html"}),
         get(QUOTAS + "/a", headers={"Accept": "*/*"}),
-        get(
-            QUOTAS + "/a",
-            headers={"Accept": "application/vnd.kubernetes.protobuf,application/json"},
-        ),
+        get(QUOTAS + "/a", headers={"Accept": "application/vnd.kubernetes.protobuf,application/json"}),
         get(QUOTAS + "/a", headers={"Accept": "application/*"}),
     ],
     "paths": [

@@ -36,14 +36,7 @@ SCENARIOS: Scenarios = {
     ],
     "watch-selector-transitions": [
         post(quota("a", labels={"on": "1"}), save=IDENTITY),
-        Watch(
-            {
-                "watch": "1",
-                "resourceVersion": "{rv:a}",
-                "labelSelector": "on=1",
-                "timeoutSeconds": "3",
-            }
-        ),
+        Watch({"watch": "1", "resourceVersion": "{rv:a}", "labelSelector": "on=1", "timeoutSeconds": "3"}),
         patch({"metadata": {"labels": {"on": "0"}}}),
         patch({"metadata": {"labels": {"on": "1"}}}),
         patch({"metadata": {"labels": {"z": "1"}}}),
@@ -52,14 +45,7 @@ SCENARIOS: Scenarios = {
     ],
     "watch-one-name": [
         post(quota("a"), save=IDENTITY),
-        Watch(
-            {
-                "watch": "1",
-                "fieldSelector": "metadata.name=b",
-                "resourceVersion": "{rv:a}",
-                "timeoutSeconds": "2",
-            }
-        ),
+        Watch({"watch": "1", "fieldSelector": "metadata.name=b", "resourceVersion": "{rv:a}", "timeoutSeconds": "2"}),
         post(quota("b")),
         post(quota("c")),
         CollectEvents(),

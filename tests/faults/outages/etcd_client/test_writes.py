@@ -4,13 +4,7 @@ import asyncio
 
 import pytest
 
-from apis.meta.storage.transaction import (
-    Committed,
-    Delete,
-    OutcomeUnknown,
-    Transaction,
-    Unavailable,
-)
+from apis.meta.storage.transaction import Committed, Delete, OutcomeUnknown, Transaction, Unavailable
 from tests.helpers.etcd.fixtures import on_durable_etcds
 from tests.helpers.etcd.process import BINARIES, EtcdProcess
 from tests.helpers.etcd.stacks import etcd_stack
@@ -53,11 +47,7 @@ async def test_a_transaction_that_waits_too_long_behind_a_stuck_write_is_never_s
     async with (
         fault_proxy(etcd_process.port) as proxy,
         etcd_stack(
-            proxy.endpoint,
-            prefix=prefix,
-            attempt_seconds=0.1,
-            deadline_seconds=10,
-            monotonic=lambda: now[0],
+            proxy.endpoint, prefix=prefix, attempt_seconds=0.1, deadline_seconds=10, monotonic=lambda: now[0]
         ) as stack,
     ):
         await stack.commits.commit(create("warm"))
@@ -77,10 +67,7 @@ async def test_a_transaction_that_waits_too_long_behind_a_stuck_write_is_never_s
 
 
 async def test_an_etcd_that_refuses_connections_is_unavailable_at_once(etcd_process: EtcdProcess, prefix: str) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         await proxy.refuse()
         with pytest.raises(Unavailable):
             await stack.commits.commit(create("a"))
@@ -89,9 +76,7 @@ async def test_an_etcd_that_refuses_connections_is_unavailable_at_once(etcd_proc
 
 
 @on_durable_etcds
-async def test_every_outcome_is_true_if_etcd_is_killed_during_a_burst(
-    own_etcd: EtcdProcess,
-) -> None:
+async def test_every_outcome_is_true_if_etcd_is_killed_during_a_burst(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint, attempt_seconds=1.0) as stack:
         names = (f"k{n}" for n in range(1_000_000))
         outcomes: dict[str, Committed | BaseException] = {}
@@ -140,11 +125,7 @@ async def test_a_paused_etcd_delays_a_write_and_applies_it_once(own_etcd: EtcdPr
 async def test_a_full_database_refuses_the_write_and_says_so(
     tmp_path_factory: pytest.TempPathFactory, binary: str
 ) -> None:
-    etcd = EtcdProcess(
-        tmp_path_factory.mktemp("full"),
-        binary=binary,
-        arguments=(f"--quota-backend-bytes={4 << 20}",),
-    )
+    etcd = EtcdProcess(tmp_path_factory.mktemp("full"), binary=binary, arguments=(f"--quota-backend-bytes={4 << 20}",))
     try:
         etcd.start()
         async with etcd_stack(etcd.endpoint) as stack:

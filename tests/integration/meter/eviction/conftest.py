@@ -33,10 +33,7 @@ def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
 def server(clock: SetClock, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServerProcess]:
     """A server that follows `clock`. All files in this folder share it."""
     directory = tmp_path_factory.mktemp("server")
-    with (
-        running_etcd(directory / "etcd") as etcd,
-        clock.server(directory / "data", etcd.endpoint) as process,
-    ):
+    with running_etcd(directory / "etcd") as etcd, clock.server(directory / "data", etcd.endpoint) as process:
         yield process
 
 

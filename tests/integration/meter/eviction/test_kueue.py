@@ -40,10 +40,7 @@ class Queue:
     async def add(self, name: str = "train", resource: str = "cpu", **fields: object) -> Object:
         template = {"spec": a_pod(name, "", {resource: "1"})["spec"] | fields}
         metadata = {"name": name, "ownerReferences": [OWNER]}
-        workload = {
-            "metadata": metadata,
-            "spec": {"active": True, "podSets": [{"template": template}]},
-        }
+        workload = {"metadata": metadata, "spec": {"active": True, "podSets": [{"template": template}]}}
         return await self.send("POST", workloads_path(self.scene.team), workload)
 
     async def change(self, **patch: object) -> None:
@@ -133,12 +130,7 @@ async def test_the_meter_loses_a_race_with_somebody_who_deactivates(scene, queue
 
 
 @pytest.mark.parametrize(
-    "metadata",
-    [
-        NAMES_TRAIN,
-        {"ownerReferences": [OWNER]},
-        {"labels": {"kueue.x-k8s.io/podset": "untraceable"}},
-    ],
+    "metadata", [NAMES_TRAIN, {"ownerReferences": [OWNER]}, {"labels": {"kueue.x-k8s.io/podset": "untraceable"}}]
 )
 async def test_a_pod_that_may_belong_to_a_workload_protects_it(scene, queue, metadata) -> None:
     await queue.add()

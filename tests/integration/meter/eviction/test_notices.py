@@ -39,9 +39,7 @@ async def test_more_budget_cancels_the_notice(scene: Scene, relief: Relief) -> N
     assert await scene.events(pod_api.NOTICE) == ["web", "web"]
 
 
-async def test_a_renewal_cancels_the_notice_even_if_the_budget_is_spent_again_at_once(
-    scene: Scene,
-) -> None:
+async def test_a_renewal_cancels_the_notice_even_if_the_budget_is_spent_again_at_once(scene: Scene) -> None:
     await scene.change_quota(budget={"metrics": {CPU: "0.1"}})
     scene.meter.pass_time(12 * 3600 - 250)
     await scene.meter.run_for(200)

@@ -105,9 +105,7 @@ async def test_a_pod_that_outlasts_its_eviction_is_not_reported_as_evicted(scene
     assert counted("quotaapi_meter_evictions_total") == 1
 
 
-async def test_a_pod_is_deleted_if_constant_writes_make_its_eviction_fail_slowly(
-    scene: Scene,
-) -> None:
+async def test_a_pod_is_deleted_if_constant_writes_make_its_eviction_fail_slowly(scene: Scene) -> None:
     conflict = KubeResponse(409, {"kind": "Status", "reason": "Conflict"})
     scene.meter.cluster.refusals["eviction"] = conflict
     # kube-apiserver makes 20 attempts, and pauses for up to 550 ms between them.

@@ -154,15 +154,7 @@ async def turn_on_emergency_switch(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize(
-    "change",
-    [
-        replace_pod,
-        finish_pod,
-        resize_pod,
-        let_meter_warn,
-        remove_namespace,
-        turn_on_emergency_switch,
-    ],
+    "change", [replace_pod, finish_pod, resize_pod, let_meter_warn, remove_namespace, turn_on_emergency_switch]
 )
 async def test_a_replica_with_stale_caches_evicts_nothing(scene: Scene, change: Relief) -> None:
     await scene.meter.run_for(GRACE - 1)

@@ -22,11 +22,7 @@ METRICS = OF_PODS | {
         ("nodes", "", {"nodes.cpu"}),
         ("jobs.batch", "{'cpus': 1, 'cost': 2}", {"count/jobs.batch", "cpu", "cost"}),
         ("jobs.batch", "podResources(object.spec.template.spec)", OF_PODS | {"count/jobs.batch"}),
-        (
-            "jobs.batch",
-            "{'cpu': podResources(object)[?'requests.cpu']}",
-            {"count/jobs.batch", "cpu"},
-        ),
+        ("jobs.batch", "{'cpu': podResources(object)[?'requests.cpu']}", {"count/jobs.batch", "cpu"}),
     ],
 )
 def test_a_meter_charges_its_built_in_metrics_and_those_of_its_expressions(

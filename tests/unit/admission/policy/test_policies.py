@@ -22,13 +22,7 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.admission_sources.manifest_folder import ManifestSource
 from quotaapi.apiserver.auth.interface import Decision
-from tests.helpers.objects.admission_configurations import (
-    a_config_map,
-    a_policy,
-    a_policy_binding,
-    a_rule,
-    an_object,
-)
+from tests.helpers.objects.admission_configurations import a_config_map, a_policy, a_policy_binding, a_rule, an_object
 from tests.helpers.objects.admission_examples import USER, creating, removing, updating
 from tests.helpers.objects.builders import a_request, a_shoot
 from tests.helpers.objects.policy_examples import HOSTILE, a_runtime, policy_plugin
@@ -70,23 +64,12 @@ def named(**expressions: str) -> list[dict[str, str]]:
         ({"message": "plain", "messageExpression": "'not ' + request.name"}, "not shoot"),
         *(
             ({"message": "plain", "messageExpression": text}, "plain")
-            for text in (
-                "object.nothing",
-                "' '",
-                r"'a\nb'",
-                "1",
-                "(",
-                "authorizer.path('/').check('get').reason()",
-            )
+            for text in ("object.nothing", "' '", r"'a\nb'", "1", "(", "authorizer.path('/').check('get').reason()")
         ),
     ],
 )
 async def test_the_first_denial_has_the_best_usable_message(fields, message) -> None:
-    validations = [
-        {"expression": "true"},
-        {"expression": "false", **fields},
-        {"expression": "1 > 2"},
-    ]
+    validations = [{"expression": "true"}, {"expression": "false", **fields}, {"expression": "1 > 2"}]
     assert await denial(a_policy(validations=validations, failurePolicy="Ignore")) == message
 
 
@@ -97,16 +80,10 @@ async def test_the_first_denial_has_the_best_usable_message(fields, message) -> 
         ({"expression": "'true'"}, "must evaluate to bool but got string"),
         ({"expression": "1 +"}, "compilation error: compilation failed: Syntax error at 1:3"),
         ({"expression": "params == null"}, "undeclared reference to 'params'"),
-        (
-            {"expression": "variables.a", "variables": named(a="variables.a")},
-            '"a" fails to compile',
-        ),
+        ({"expression": "variables.a", "variables": named(a="variables.a")}, '"a" fails to compile'),
         ({"expression": "variables.a", "variables": named(a="object.x")}, '"a" fails to evaluate'),
         ({"matchConditions": named(a="true", b="object.x")}, "no such key: x"),
-        (
-            {"expression": "true", "auditAnnotations": [{"key": "k", "valueExpression": "1"}]},
-            "got int",
-        ),
+        ({"expression": "true", "auditAnnotations": [{"key": "k", "valueExpression": "1"}]}, "got int"),
     ],
 )
 async def test_errors_follow_the_failure_policy(fields, message) -> None:
@@ -191,10 +168,7 @@ async def test_missing_parameters_deny_whatever_the_actions() -> None:
 
 
 async def test_warn_and_audit_admit_and_report() -> None:
-    annotations = [
-        {"key": "by", "valueExpression": "params.data.by"},
-        {"key": "none", "valueExpression": "null"},
-    ]
+    annotations = [{"key": "by", "valueExpression": "params.data.by"}, {"key": "none", "valueExpression": "null"}]
     policy = a_policy(expression="params.data.by == 'x'", paramKind=CONFIG_MAPS, auditAnnotations=annotations)
     params = [a_config_map(f"p{n}", "garden-dev", by=by) for n, by in enumerate("xyx")]
     request = creating(a_shoot())
@@ -240,9 +214,7 @@ async def test_the_authorizer_is_asked_once_for_each_check() -> None:
     ]
 
 
-async def test_requests_are_refused_until_the_configuration_is_known_and_usable(
-    monkeypatch,
-) -> None:
+async def test_requests_are_refused_until_the_configuration_is_known_and_usable(monkeypatch) -> None:
     source = ManifestSource()
     request = creating(a_shoot())
     publish: dict[str, Any] = {}

@@ -8,14 +8,7 @@ from typing import Any
 import pytest
 
 from admission.attributes import Attributes
-from admission.policy.expression import (
-    AUTHORIZER,
-    REQUEST,
-    Activation,
-    Expression,
-    ExpressionError,
-    Runtime,
-)
+from admission.policy.expression import AUTHORIZER, REQUEST, Activation, Expression, ExpressionError, Runtime
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import VALIDATING_WEBHOOKS
 from apis.garden.v1beta1.gardener.workers import MAX_WORKERS

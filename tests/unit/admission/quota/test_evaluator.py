@@ -124,9 +124,7 @@ async def test_a_shoot_is_deleted_where_its_ledgers_are_known_from_before_it_was
             assert await used(two) == "0"
 
 
-async def test_a_binding_and_its_quota_can_be_written_while_shoots_are_admitted(
-    one: Replica,
-) -> None:
+async def test_a_binding_and_its_quota_can_be_written_while_shoots_are_admitted(one: Replica) -> None:
     other = builders.a_quota(name="other", metrics={"cpu": "200"})
     raised = builders.a_quota(metrics={"cpu": "60"})
     await one.put(other)
@@ -158,9 +156,7 @@ async def test_a_shoot_is_admitted_while_its_quota_is_edited_without_pause(one: 
         await asyncio.gather(*editing)
 
 
-async def test_who_queues_for_an_object_does_not_hold_up_the_end(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+async def test_who_queues_for_an_object_does_not_hold_up_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("admission.quota.batching.scheduler.STARVING_SECONDS", -1.0)
     async with replica(MemoryBackend()) as one:
         await prepare(one)

@@ -134,10 +134,7 @@ def test_a_type_that_is_not_usable_is_refused_for_new_use(field: str) -> None:
 
 
 def test_a_type_that_is_not_usable_is_priced_for_a_shoot_that_has_it() -> None:
-    prices = {
-        "machines": {"m4.16xlarge": {"cpu": "1", "gpu": "0", "memory": "1Gi"}},
-        "volumes": {"io1": "old"},
-    }
+    prices = {"machines": {"m4.16xlarge": {"cpu": "1", "gpu": "0", "memory": "1Gi"}}, "volumes": {"io1": "old"}}
     shoot = shoot_with(a_worker(machineType="m4.16xlarge", volumeType="io1"))
     charged = charge_by(shoot, a_profile(), prices).charge
     assert (charged["cpu"], charged["storage.premium"]) == ("128", "40Gi")

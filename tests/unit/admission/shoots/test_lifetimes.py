@@ -67,10 +67,7 @@ def test_a_new_shoot_that_is_to_expire_later_is_its_sponsors_to_allow() -> None:
     assert beyond(created(expires=LATEST)) == []
     assert beyond(created(expires=BEYOND)) == ["fortnight"]
     assert beyond(created(MONTH, FORTNIGHT, expires=BEYOND)) == ["fortnight"]
-    assert beyond(created(MONTH, FORTNIGHT, expires="2020-01-01T00:00:00Z")) == [
-        "fortnight",
-        "month",
-    ]
+    assert beyond(created(MONTH, FORTNIGHT, expires="2020-01-01T00:00:00Z")) == ["fortnight", "month"]
 
 
 def test_a_refusal_names_the_quota_and_its_end() -> None:

@@ -66,12 +66,7 @@ def test_quantities_in_messages_are_canonical() -> None:
 
 
 def test_bounds_themselves_are_allowed() -> None:
-    limit = {
-        "type": "Worker",
-        "min": {"cpu": "2"},
-        "max": {"cpu": "3"},
-        "maxLimitRequestRatio": {"cpu": "1.5"},
-    }
+    limit = {"type": "Worker", "min": {"cpu": "2"}, "max": {"cpu": "3"}, "maxLimitRequestRatio": {"cpu": "1.5"}}
     usage = of_workers(a_usage({"cpu": "2"}, {"cpu": "3"}))
     assert told(ranges(a_range("r", limit)), usage) == []
 
@@ -150,8 +145,7 @@ def test_what_ranges_judge_differs_by_minimum_too(change: Object) -> None:
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "refused"),
-    [("32", "31", False), ("32", "32", False), ("32", "33", True), ("16", "17", True)],
+    ("old", "new", "refused"), [("32", "31", False), ("32", "32", False), ("32", "33", True), ("16", "17", True)]
 )
 def test_what_is_above_a_maximum_may_shrink_and_not_grow(old: str, new: str, refused: bool) -> None:
     before = a_usage({"cpu": "1"}, {"cpu": old})

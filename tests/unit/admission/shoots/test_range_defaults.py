@@ -143,8 +143,7 @@ def test_the_size_of_a_volume_is_request_and_limit_at_once(amounts: Mapping[str,
 def test_what_was_filled_in_is_told_with_the_range_it_came_from() -> None:
     shoot = shoot_with(a_worker(), a_worker("bare", machineType=None, autoScalerMax=None))
     found = ranges(
-        a_range("b", workers_limit(default="4"), defaultMachineType="of-b"),
-        a_range("a", workers_limit(max="3")),
+        a_range("b", workers_limit(default="4"), defaultMachineType="of-b"), a_range("a", workers_limit(max="3"))
     )
     assert fill_in(shoot, found, class_of) == {
         "spec.cloud.aws.workers[1].machineType": "garden-dev/b",

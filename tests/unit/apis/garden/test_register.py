@@ -49,12 +49,7 @@ def test_every_kind_is_of_the_group_that_keys_are_built_for() -> None:
 
 
 def test_only_these_kinds_have_no_namespace() -> None:
-    assert [r.kind for r in RESOURCES if not r.namespaced] == [
-        "CloudProfile",
-        "Correction",
-        "MeteredCluster",
-        "Meter",
-    ]
+    assert [r.kind for r in RESOURCES if not r.namespaced] == ["CloudProfile", "Correction", "MeteredCluster", "Meter"]
 
 
 def test_only_the_server_writes_the_ledger() -> None:

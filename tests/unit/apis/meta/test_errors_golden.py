@@ -25,13 +25,7 @@ FIELDS = {"UID": "uid", "ResourceVersion": "resourceVersion"}
 
 def resource(plural: str) -> Resource:
     kind = {"quotas": "Quota", "cloudprofiles": "CloudProfile"}[plural]
-    return Resource(
-        GroupVersion(GROUP, "v1beta1"),
-        kind=kind,
-        plural=plural,
-        singular=kind.lower(),
-        schema=NO_SCHEMA,
-    )
+    return Resource(GroupVersion(GROUP, "v1beta1"), kind=kind, plural=plural, singular=kind.lower(), schema=NO_SCHEMA)
 
 
 def rebuild_conflict(status: Status) -> StatusError:
@@ -158,11 +152,7 @@ def test_a_too_large_resource_version_has_its_own_cause() -> None:
             403,
             'quotas.garden.sapcloud.io "a" is forbidden: exceeded quota',
         ),
-        (
-            errors.forbidden(resource("quotas"), "", "no"),
-            403,
-            "quotas.garden.sapcloud.io is forbidden: no",
-        ),
+        (errors.forbidden(resource("quotas"), "", "no"), 403, "quotas.garden.sapcloud.io is forbidden: no"),
         (errors.forbidden_path("no"), 403, "forbidden: no"),
         (errors.unauthorized(), 401, "Unauthorized"),
         (
@@ -172,11 +162,7 @@ def test_a_too_large_resource_version_has_its_own_cause() -> None:
         ),
         (errors.entity_too_large("limit is 3"), 413, "Request entity too large: limit is 3"),
         (errors.internal_error("oops"), 500, "Internal error occurred: oops"),
-        (
-            errors.unrecognized("Quota", "why"),
-            400,
-            "the object provided is unrecognized (must be of type Quota): why",
-        ),
+        (errors.unrecognized("Quota", "why"), 400, "the object provided is unrecognized (must be of type Quota): why"),
     ],
 )
 def test_messages_of_errors_without_a_recording(error: StatusError, code: int, message: str) -> None:

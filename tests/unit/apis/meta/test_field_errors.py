@@ -30,26 +30,10 @@ from apis.meta.field_errors import ErrorType, FieldError
             "FieldValueNotFound",
             'Not found: "x": there is no CloudProfile of this name',
         ),
-        (
-            field_errors.too_long("p", 128),
-            "FieldValueTooLong",
-            "Too long: may not be more than 128 bytes",
-        ),
-        (
-            field_errors.too_long("p", 1),
-            "FieldValueTooLong",
-            "Too long: may not be more than 1 byte",
-        ),
-        (
-            field_errors.too_many("p", 5, 3),
-            "FieldValueTooMany",
-            "Too many: 5: must have at most 3 items",
-        ),
-        (
-            field_errors.too_many("p", 5, 1),
-            "FieldValueTooMany",
-            "Too many: 5: must have at most 1 item",
-        ),
+        (field_errors.too_long("p", 128), "FieldValueTooLong", "Too long: may not be more than 128 bytes"),
+        (field_errors.too_long("p", 1), "FieldValueTooLong", "Too long: may not be more than 1 byte"),
+        (field_errors.too_many("p", 5, 3), "FieldValueTooMany", "Too many: 5: must have at most 3 items"),
+        (field_errors.too_many("p", 5, 1), "FieldValueTooMany", "Too many: 5: must have at most 1 item"),
         (
             field_errors.type_invalid("p", "array", "must be object"),
             "FieldValueTypeInvalid",

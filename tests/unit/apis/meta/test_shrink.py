@@ -19,8 +19,7 @@ def _traced() -> Iterator[None]:
 
 
 @pytest.mark.parametrize(
-    "encode",
-    [encode_body, codec.encode, codec.encode_line, codec.encode_sorted, codec.encode_pretty],
+    "encode", [encode_body, codec.encode, codec.encode_line, codec.encode_sorted, codec.encode_pretty]
 )
 def test_encoded_shoots_take_about_their_length(encode: Callable[[Object], bytes]) -> None:
     shoot = a_shoot()

@@ -36,10 +36,7 @@ def test_the_plugin_ends_quietly_while_it_waits_for_the_server() -> None:
         silent.settimeout(60)
         server = f"--server=https://127.0.0.1:{silent.getsockname()[1]}"
         command = [sys.executable, "-c", PLUGIN, "--kubeconfig=/dev/null", "--token=t", server]
-        with (
-            subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE) as plugin,
-            silent.accept()[0],
-        ):
+        with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE) as plugin, silent.accept()[0]:
             plugin.send_signal(signal.SIGINT)
             _, errors = plugin.communicate()
 

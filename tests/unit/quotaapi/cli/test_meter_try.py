@@ -92,11 +92,7 @@ def test_references_are_found_among_the_objects(try_out: Try) -> None:
             ORDERS,
             ["spec.prices[0].per", "greater than 0"],
         ),
-        (
-            a_meter(prices=[{"metric": "pods", "perMonth": "1"}]),
-            ORDERS,
-            ["spec.prices[0].perMonth"],
-        ),
+        (a_meter(prices=[{"metric": "pods", "perMonth": "1"}]), ORDERS, ["spec.prices[0].perMonth"]),
         (a_meter(charges=[{"metrics": "{"}]), ORDERS, ["compilation failed"]),
         ("kind: Meter", ORDERS, ["spec: Required"]),
         (ORDERS, ORDERS, ["no Meter"]),

@@ -43,10 +43,7 @@ def test_a_dry_run_prints_what_is_registered(capsys, tmp_path) -> None:
     [
         (b"", ["no certificate"]),
         (b"words", ["PEM bundle"]),
-        (
-            issue_service_certificate(["quota.example.org"], NOW).cert,
-            ["quota.example.org", "quotaapi.quotaapi.svc"],
-        ),
+        (issue_service_certificate(["quota.example.org"], NOW).cert, ["quota.example.org", "quotaapi.quotaapi.svc"]),
     ],
 )
 def test_an_unsuitable_ca_file_is_refused_even_in_a_dry_run(capsys, tmp_path, content, facts) -> None:

@@ -66,11 +66,7 @@ def test_a_stand_alone_server_refuses_to_listen_beyond_loopback(address) -> None
 def test_behind_a_cluster_it_may_listen_everywhere() -> None:
     config = parse(["--bind-address", "0.0.0.0", "--kubeconfig", __file__])
 
-    assert (config.bind_address, config.kubeconfig, config.delegated) == (
-        "0.0.0.0",
-        Path(__file__),
-        True,
-    )
+    assert (config.bind_address, config.kubeconfig, config.delegated) == ("0.0.0.0", Path(__file__), True)
 
 
 _CERTIFICATE = ("--tls-cert-file", __file__, "--tls-private-key-file", __file__)
@@ -120,11 +116,13 @@ _FILES = [
 @pytest.mark.parametrize("option", _FILES)
 def test_a_file_that_cannot_be_read_is_named_with_its_option(option, tmp_path) -> None:
     with pytest.raises(ConfigError, match=f"{option} {tmp_path}: Is a directory"):
-        parse([
-            *("--kubeconfig", __file__, *_CERTIFICATE),
-            *("--etcd-certfile", __file__, "--etcd-keyfile", __file__, option, str(tmp_path)),
-            *("--audit-log-path", "-") * (option == "--audit-policy-file"),
-        ])  # fmt: skip
+        parse(
+            [
+                *("--kubeconfig", __file__, *_CERTIFICATE),
+                *("--etcd-certfile", __file__, "--etcd-keyfile", __file__, option, str(tmp_path)),
+                *("--audit-log-path", "-") * (option == "--audit-policy-file"),
+            ]
+        )
 
 
 def test_outside_a_pod_the_server_stands_alone_by_default() -> None:
@@ -185,8 +183,7 @@ def test_flags_that_cannot_be_parsed_end_the_program(flags, capsys) -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "seconds"),
-    [("0", 0.0), ("500ms", 0.5), ("1m30s", 90.0), ("1.5h", 5400.0), (".5s", 0.5)],
+    ("text", "seconds"), [("0", 0.0), ("500ms", 0.5), ("1m30s", 90.0), ("1.5h", 5400.0), (".5s", 0.5)]
 )
 def test_durations_are_read_as_go_reads_them(text, seconds) -> None:
     assert parse_duration(text) == pytest.approx(seconds)
@@ -216,12 +213,7 @@ def test_a_refused_configuration_is_exit_code_2(capsys) -> None:
 
 
 def test_disabled_admission_plugins_add_up() -> None:
-    config = parse(
-        [
-            "--disable-admission-plugins=CreatedBy,LimitRanger",
-            "--disable-admission-plugins=ResourceQuota",
-        ]
-    )
+    config = parse(["--disable-admission-plugins=CreatedBy,LimitRanger", "--disable-admission-plugins=ResourceQuota"])
 
     assert not any(map(config.enables, ("CreatedBy", "LimitRanger", "ResourceQuota")))
     assert config.enables("NamespaceLifecycle")
@@ -232,10 +224,7 @@ def test_disabled_admission_plugins_add_up() -> None:
     [
         ("--enable-admission-plugins=PodSecurity", ["PodSecurity", "LimitRanger"]),
         ("--disable-admission-plugins=QuotaAdmission", ["QuotaAdmission", "disabled"]),
-        (
-            "--disable-admission-plugins=CreatedBy --enable-admission-plugins=CreatedBy",
-            ["CreatedBy", "another flag"],
-        ),
+        ("--disable-admission-plugins=CreatedBy --enable-admission-plugins=CreatedBy", ["CreatedBy", "another flag"]),
         (
             "--disable-admission-plugins=DeletionConfirmation --require-deletion-confirmation",
             ["DeletionConfirmation", "another flag"],

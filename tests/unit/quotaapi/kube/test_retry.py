@@ -62,9 +62,7 @@ def the_namespaces(sleep: Callable[[float], Awaitable[None]]) -> Awaitable[None]
     return Informer(client, "/api/v1/namespaces", bool).run(sleep)
 
 
-def the_namespaces_that_may_be_listed(
-    sleep: Callable[[float], Awaitable[None]],
-) -> Awaitable[None]:
+def the_namespaces_that_may_be_listed(sleep: Callable[[float], Awaitable[None]]) -> Awaitable[None]:
     client: Any = ListingOnly()
     return Informer(client, "/api/v1/namespaces", bool).run(sleep)
 
@@ -89,9 +87,4 @@ def test_each_new_cause_and_the_recovery_are_logged(caplog) -> None:
     retry.succeeded()
 
     assert (pauses, retry.failed(KubeUnavailable("away"))) == ([1, 2, 4], 1)
-    assert [record.levelname for record in caplog.records] == [
-        "WARNING",
-        "WARNING",
-        "INFO",
-        "WARNING",
-    ]
+    assert [record.levelname for record in caplog.records] == ["WARNING", "WARNING", "INFO", "WARNING"]

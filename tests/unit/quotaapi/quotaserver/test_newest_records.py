@@ -27,10 +27,7 @@ async def test_lifetimes_are_those_of_the_quotas_that_exist_in_the_bindings_orde
 
     found = await newest_of(storage).lifetimes_of("garden-dev", "CrossSecretBinding", "binding")
 
-    assert [(lifetime.quota[1], lifetime.days) for lifetime in found] == [
-        ("second", 2),
-        ("first", 1),
-    ]
+    assert [(lifetime.quota[1], lifetime.days) for lifetime in found] == [("second", 2), ("first", 1)]
 
 
 async def test_a_granted_lifetime_is_added() -> None:

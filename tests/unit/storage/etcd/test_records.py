@@ -82,18 +82,7 @@ def test_the_error_names_the_format() -> None:
 
 
 @pytest.mark.parametrize(
-    "foreign",
-    [
-        b"",
-        b"\n",
-        b"{}",
-        b"{}\n{}",
-        b"[]\n",
-        b"null\n{}",
-        b"\xff\xfe\n",
-        value()[:39],
-        b"k8s\x00x\n",
-    ],
+    "foreign", [b"", b"\n", b"{}", b"{}\n{}", b"[]\n", b"null\n{}", b"\xff\xfe\n", value()[:39], b"k8s\x00x\n"]
 )
 def test_a_foreign_value_is_refused(foreign: bytes) -> None:
     with pytest.raises(UnreadableRecord, match="not a record of this server"):

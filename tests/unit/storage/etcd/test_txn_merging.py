@@ -36,8 +36,7 @@ def key(name: str) -> str:
 
 transactions = st.builds(
     lambda guards, written: Transaction(
-        guards,
-        [Delete(k) if guards[k] and delete else Put(k, b"body") for k, delete in written.items() if k in guards],
+        guards, [Delete(k) if guards[k] and delete else Put(k, b"body") for k, delete in written.items() if k in guards]
     ),
     st.dictionaries(st.sampled_from("abcdefgh"), st.integers(0, 2), min_size=1, max_size=5),
     st.dictionaries(st.sampled_from("abcdefgh"), st.booleans(), max_size=4),
@@ -45,9 +44,7 @@ transactions = st.builds(
 
 
 @given(st.lists(transactions, max_size=20))
-def test_a_group_is_within_its_limits_and_its_members_do_not_conflict(
-    given_transactions: list[Transaction],
-) -> None:
+def test_a_group_is_within_its_limits_and_its_members_do_not_conflict(given_transactions: list[Transaction]) -> None:
     members = [waiting(transaction) for transaction in given_transactions]
     group, left = next_group(members, SMALL)
     assert sorted(map(id, group.members + left)) == sorted(map(id, members))
@@ -62,9 +59,7 @@ def test_a_group_is_within_its_limits_and_its_members_do_not_conflict(
 
 
 @given(st.lists(transactions, max_size=20))
-def test_transactions_with_a_shared_key_keep_their_order(
-    given_transactions: list[Transaction],
-) -> None:
+def test_transactions_with_a_shared_key_keep_their_order(given_transactions: list[Transaction]) -> None:
     members = [waiting(transaction) for transaction in given_transactions]
     group, left = next_group(members, SMALL)
     place = {id(m): n for n, m in enumerate(members)}
@@ -111,12 +106,7 @@ def test_the_request_compares_and_writes_what_it_should() -> None:
     sent = request(group)
     assert sent["compare"] == [
         {"key": wire.b64(k).decode(), "target": "MOD", "result": "EQUAL", "mod_revision": str(r)}
-        for k, r in (
-            (b"epoch", 3),
-            (PREFIX + b"a", 0),
-            (PREFIX + b"s", 5),
-            (PREFIX + b"b", 4),
-        )
+        for k, r in ((b"epoch", 3), (PREFIX + b"a", 0), (PREFIX + b"s", 5), (PREFIX + b"b", 4))
     ]
     put, delete, epoch = sent["success"]
     stored = records.decode("a", 9, wire.unb64(put["request_put"]["value"]))

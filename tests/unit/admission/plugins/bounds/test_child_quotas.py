@@ -11,14 +11,7 @@ from tests.helpers.status_errors import raises_status
 def a_department_quota(name: str, gpus: int, *, hours: int = 0, period: str = "Month") -> Object:
     """Returns the parent platform/research, or a child of it."""
     home, parent = ("platform", None) if name == "research" else ("research", "platform/research")
-    quota = a_quota(
-        name=name,
-        namespace=home,
-        scope="shared",
-        metrics={"gpu": str(gpus)},
-        selects={},
-        parent=parent,
-    )
+    quota = a_quota(name=name, namespace=home, scope="shared", metrics={"gpu": str(gpus)}, selects={}, parent=parent)
     if hours:
         quota["spec"]["budget"] = {"metrics": {"gpu": str(hours)}, "period": period}
     return quota
@@ -26,9 +19,7 @@ def a_department_quota(name: str, gpus: int, *, hours: int = 0, period: str = "M
 
 async def test_children_that_exceed_their_parent_warn_whoever_divides_or_writes_it() -> None:
     department = Department(
-        a_department_quota("research", 64),
-        a_department_quota("vision", 40),
-        a_department_quota("speech", 20),
+        a_department_quota("research", 64), a_department_quota("vision", 40), a_department_quota("speech", 20)
     )
 
     assert await department.write(a_department_quota("speech", 24)) == []

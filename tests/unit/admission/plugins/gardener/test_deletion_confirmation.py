@@ -58,8 +58,7 @@ async def test_a_namespace_s_word_counts_before_the_server_s(
 
 
 @pytest.mark.parametrize(
-    ("value", "is_refused"),
-    [("true", False), ("1", False), ("T", False), ("false", True), ("", True), ("yes", True)],
+    ("value", "is_refused"), [("true", False), ("1", False), ("T", False), ("false", True), ("", True), ("yes", True)]
 )
 async def test_the_annotation_is_read_as_the_predecessor_reads_it(value: str, is_refused: bool) -> None:
     assert await refused(shoot_with(annotations={CONFIRMATION: value})) == is_refused

@@ -27,9 +27,7 @@ async def test_a_new_shoot_gets_the_time_at_which_it_expires(lookups: FakeLookup
     assert annotations_of(attributes) == {EXPIRATION: LATEST}
 
 
-async def test_an_expiration_beyond_the_lifetime_is_a_422_at_the_annotation(
-    lookups: FakeLookups,
-) -> None:
+async def test_an_expiration_beyond_the_lifetime_is_a_422_at_the_annotation(lookups: FakeLookups) -> None:
     lookups.quotas = [a_quota("a", days=14)]
     attributes = creating(shoot_with(annotations={EXPIRATION: "2019-05-01T00:00:00Z"}))
     with raises_status(422, LATEST, 14, "garden-trial/a", causes=INVALID_EXPIRATION):

@@ -24,9 +24,7 @@ def limited(lookups: FakeLookups) -> LimitRanger:
     return LimitRanger(lookups, lookups, lookups)
 
 
-async def test_a_shoot_beyond_the_ranges_is_forbidden_with_all_violations(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_shoot_beyond_the_ranges_is_forbidden_with_all_violations(lookups: FakeLookups) -> None:
     lookups.ranges = [
         a_range("a", {"type": "Worker", "max": {"cpu": "2"}}),
         a_range("b", {"type": "Shoot", "max": {"machines": "1"}}),
@@ -65,9 +63,7 @@ async def test_an_update_that_raises_the_demand_is_judged(lookups: FakeLookups) 
         await limited(lookups).validate(attributes)
 
 
-async def test_an_update_of_other_parts_passes_beside_a_worker_above_a_new_maximum(
-    lookups: FakeLookups,
-) -> None:
+async def test_an_update_of_other_parts_passes_beside_a_worker_above_a_new_maximum(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"machines": "1"}})]
     large = a_worker(autoScalerMax=5)
     small = a_worker("second", autoScalerMax=1)
@@ -93,18 +89,14 @@ async def test_both_sides_of_an_update_are_at_the_same_prices(lookups: FakeLooku
     await limited(lookups).validate(updating(new, shoot_with(a_worker(autoScalerMax=1))))
 
 
-async def test_an_update_from_a_type_that_has_no_price_is_judged_as_a_whole(
-    lookups: FakeLookups,
-) -> None:
+async def test_an_update_from_a_type_that_has_no_price_is_judged_as_a_whole(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
     attributes = updating(shoot_with(a_worker()), shoot_with(a_worker(machineType="gone")))
     with raises_status(403, "cpu", "Worker", 1, 4, "garden-dev/a"):
         await limited(lookups).validate(attributes)
 
 
-async def test_a_refusal_names_every_range_and_what_the_client_did_not_write(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_refusal_names_every_range_and_what_the_client_did_not_write(lookups: FakeLookups) -> None:
     maximum = {"type": "Worker", "max": {"machines": "2"}}
     default = {"type": "Worker", "default": {"machines": "5"}}
     lookups.ranges = [a_range("a", maximum), a_range("b", maximum), a_range("c", default)]
@@ -133,12 +125,7 @@ async def test_the_author_of_a_range_is_warned_of_contradictions(lookups: FakeLo
     old = a_range("a", {"type": "Worker", "max": {"cpu": "9"}})
     new = a_range("a", {"type": "Worker", "max": {"cpu": "1"}})
     lookups.ranges = [a_range("b", {"type": "Worker", "min": {"cpu": "2"}}), old]
-    for attributes, count in (
-        (creating(new), 1),
-        (updating(new, old), 1),
-        (updating(new, new), 0),
-        (creating(old), 0),
-    ):
+    for attributes, count in ((creating(new), 1), (updating(new, old), 1), (updating(new, new), 0), (creating(old), 0)):
         await limited(lookups).validate(attributes)
         assert len(attributes.warnings) == count
         assert all(mentions(text, "garden-dev/b", "cpu", 2, 1) for text in attributes.warnings)
@@ -153,9 +140,7 @@ async def test_status_and_deletes_are_not_judged(lookups: FakeLookups) -> None:
     await plugin.validate(removing(old))
 
 
-async def test_an_increase_of_a_terminating_shoot_is_judged_and_nothing_else_of_it(
-    lookups: FakeLookups,
-) -> None:
+async def test_an_increase_of_a_terminating_shoot_is_judged_and_nothing_else_of_it(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "1"}})]
     old = deleting(shoot_with(a_worker()))
     for fields in ({"autoScalerMax": 1}, {"autoScalerMin": 0}, {"labels": {"a": "b"}}):
@@ -179,9 +164,7 @@ async def test_an_unknown_type_is_a_422_where_ranges_need_its_price(lookups: Fak
         await limited(lookups).validate(creating(shoot_with(a_worker(machineType="x"))))
 
 
-async def test_a_type_off_the_profile_is_judged_by_the_price_it_was_admitted_under(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_type_off_the_profile_is_judged_by_the_price_it_was_admitted_under(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", {"type": "Worker", "max": {"cpu": "5"}})]
     lookups.prices = {"machines": {"gone": {"cpu": "3", "gpu": "0", "memory": "1Gi"}}}
     old = shoot_with(a_worker(machineType="gone", autoScalerMax=1))

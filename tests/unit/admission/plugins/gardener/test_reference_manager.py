@@ -76,9 +76,7 @@ async def test_an_annotated_binding_needs_the_same_rights(lookups: FakeLookups, 
         await referring(lookups).validate(creating(a_waiting_binding(quotas=["b"])))
 
 
-async def test_an_annotated_binding_admits_no_shoot_until_its_secret_exists(
-    lookups: FakeLookups,
-) -> None:
+async def test_an_annotated_binding_admits_no_shoot_until_its_secret_exists(lookups: FakeLookups) -> None:
     lookups.bound = a_waiting_binding()
     lookups.missing_secrets = {(NAMESPACE, "core")}
     shoot = shoot_with(a_worker())
@@ -90,9 +88,7 @@ async def test_an_annotated_binding_admits_no_shoot_until_its_secret_exists(
     await referring(lookups).validate(creating(shoot))
 
 
-async def test_a_secret_that_cannot_be_checked_closes_only_an_annotated_binding(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_secret_that_cannot_be_checked_closes_only_an_annotated_binding(lookups: FakeLookups) -> None:
     with patch.object(lookups, "secret_exists", AsyncMock(side_effect=service_unavailable("away", 1))):
         lookups.bound = a_binding()
         await referring(lookups).validate(creating(shoot_with(a_worker())))
@@ -116,9 +112,7 @@ async def test_a_secret_that_the_server_may_not_read_is_assumed_to_exist(lookups
     assert not shoot.warnings
 
 
-async def test_a_shoot_on_a_binding_whose_secret_is_gone_gets_a_warning(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_shoot_on_a_binding_whose_secret_is_gone_gets_a_warning(lookups: FakeLookups) -> None:
     lookups.bound = a_binding()
     lookups.missing_secrets = {(NAMESPACE, "core")}
     attributes = creating(shoot_with(a_worker()))

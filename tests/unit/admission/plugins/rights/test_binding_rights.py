@@ -20,10 +20,7 @@ REQUEST = (CROSS_SECRET_BINDING, "garden-dev", "binding", UserInfo("member"))
 
 
 async def expect(
-    attributes: Attributes,
-    *stored: Object,
-    is_allowed: bool,
-    phase: NamespacePhase | None = NamespacePhase.ACTIVE,
+    attributes: Attributes, *stored: Object, is_allowed: bool, phase: NamespacePhase | None = NamespacePhase.ACTIVE
 ) -> None:
     """Checks the decision for a user who may update only the quota `own`. A refusal must name the quota `trial`."""
     lookups = AsyncMock()
@@ -57,8 +54,7 @@ async def test_a_member_can_neither_add_nor_remove_an_owner() -> None:
 
 
 @pytest.mark.parametrize(
-    ("phase", "is_allowed"),
-    [(NamespacePhase.ACTIVE, False), (NamespacePhase.TERMINATING, True), (None, True)],
+    ("phase", "is_allowed"), [(NamespacePhase.ACTIVE, False), (NamespacePhase.TERMINATING, True), (None, True)]
 )
 async def test_deleting_a_namespace_frees_its_bindings_but_not_their_shoots(phase, is_allowed) -> None:
     binding = a_binding(quotas=["own", "trial"])
@@ -87,8 +83,7 @@ async def test_a_new_binding_needs_the_quotas_of_a_comparable_one(namespace, exi
 
 
 @pytest.mark.parametrize(
-    ("quota", "is_on_account", "is_allowed"),
-    [("trial", False, False), ("trial", True, True), ("own", False, True)],
+    ("quota", "is_on_account", "is_allowed"), [("trial", False, False), ("trial", True, True), ("own", False, True)]
 )
 async def test_a_member_cannot_charge_their_own_account_to_a_sponsors_quota(quota, is_on_account, is_allowed) -> None:
     plain = a_binding(quota_namespace="garden-dev")

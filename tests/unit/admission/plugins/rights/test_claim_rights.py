@@ -179,10 +179,7 @@ async def test_a_shoots_meter_cannot_fill_the_memory(lookups: FakeLookups) -> No
 
     used[prefix] += 4096
 
-    for growth in (
-        write(OBSERVER, claim),
-        replace(write(OBSERVER, padded, claim), subresource="status"),
-    ):
+    for growth in (write(OBSERVER, claim), replace(write(OBSERVER, padded, claim), subresource="status")):
         with raises_status(413, NAMESPACE, "--max-objects-per-namespace"):
             await limits.validate(growth)
         await limits.validate(replace(growth, user=SHARED_METER))
@@ -191,9 +188,7 @@ async def test_a_shoots_meter_cannot_fill_the_memory(lookups: FakeLookups) -> No
         await limits.validate(replace(write(OBSERVER, running, old), subresource="status"))
 
 
-async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protected(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protected(lookups: FakeLookups) -> None:
     lookups.phases[NAMESPACE] = NamespacePhase.TERMINATING
 
     await validate(lookups, write(CLAIMANT, None, OF_CLUSTER))
@@ -210,9 +205,7 @@ async def test_a_terminating_namespace_can_be_emptied_but_finalizers_stay_protec
         await validate(lookups, replace(write(CLAIMANT, None, OF_CLUSTER), options=release))
 
 
-async def test_a_terminating_namespace_takes_only_the_empty_claims_of_observers(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_terminating_namespace_takes_only_the_empty_claims_of_observers(lookups: FakeLookups) -> None:
     lookups.phases[NAMESPACE] = NamespacePhase.TERMINATING
 
     await validate(lookups, write(OBSERVER, EMPTY))
@@ -221,9 +214,7 @@ async def test_a_terminating_namespace_takes_only_the_empty_claims_of_observers(
             await validate(lookups, refused)
 
 
-async def test_a_claim_that_has_outlived_its_namespace_can_be_released(
-    lookups: FakeLookups,
-) -> None:
+async def test_a_claim_that_has_outlived_its_namespace_can_be_released(lookups: FakeLookups) -> None:
     lookups.phases[NAMESPACE] = None
 
     await validate(lookups, write(NARROWED, OF_CLUSTER, OF_CLUSTER))
@@ -231,9 +222,7 @@ async def test_a_claim_that_has_outlived_its_namespace_can_be_released(
         await validate(lookups, write(OBSERVER, EMPTY))
 
 
-async def test_an_object_count_does_not_refuse_the_empty_claim_of_an_observer(
-    lookups: FakeLookups,
-) -> None:
+async def test_an_object_count_does_not_refuse_the_empty_claim_of_an_observer(lookups: FakeLookups) -> None:
     full = ResourceQuota(Mock(limits=Mock(return_value=[("counts", "1")])), AsyncMock(return_value=1))
 
     await validate(lookups, write(OBSERVER, EMPTY), full)

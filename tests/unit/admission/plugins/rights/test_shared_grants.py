@@ -34,13 +34,7 @@ class Case:
         return []
 
     async def may(self, user: UserInfo, verb: str, *target: str) -> bool:
-        return (user.name, verb, *target[1:]) == (
-            "approver",
-            "approve",
-            "quotas",
-            "garden-trial",
-            "quota",
-        )
+        return (user.name, verb, *target[1:]) == ("approver", "approve", "quotas", "garden-trial", "quota")
 
     async def phase(self, _name: str) -> NamespacePhase | None:
         return self.namespace_phase

@@ -62,11 +62,7 @@ async def warnings(
     store = registry.served[SHOOT.plural]
     assert isinstance(store, Store)
     usage = CurrentUsageReader(
-        registry.reader,
-        store.options.transactor,
-        registry.sources.metered,
-        ViewCache(),
-        lambda: world.now,
+        registry.reader, store.options.transactor, registry.sources.metered, ViewCache(), lambda: world.now
     )
     names = (QUOTA, quota["metadata"]["namespace"], quota["metadata"]["name"], USER)
     attributes: Attributes = CreateAttributes(*names, quota)
@@ -84,9 +80,7 @@ async def warnings(
     return attributes.warnings
 
 
-async def test_a_new_quota_is_compared_with_the_namespaces_that_it_will_select(
-    world: World,
-) -> None:
+async def test_a_new_quota_is_compared_with_the_namespaces_that_it_will_select(world: World) -> None:
     (warning,) = await warnings(world, limiting(16))
 
     assert mentions(warning, "spec.metrics", "cost", REFUSAL_PROMISED)

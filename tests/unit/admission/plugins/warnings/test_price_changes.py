@@ -64,8 +64,7 @@ def test_pods_of_a_shoot_have_no_price() -> None:
 
 
 @pytest.mark.parametrize(
-    ("prices", "after"),
-    [([a_price("9", type="h100"), a_price("2")], 9), ([a_price("9", "example.com/seats")], 0)],
+    ("prices", "after"), [([a_price("9", type="h100"), a_price("2")], 9), ([a_price("9", "example.com/seats")], 0)]
 )
 def test_an_estimate_from_incomplete_claims_has_a_warning(prices: list[Object], after: int) -> None:
     change = change_of(a_meter(), prices, a_pod({GPU: "1"}))
@@ -75,8 +74,7 @@ def test_an_estimate_from_incomplete_claims_has_a_warning(prices: list[Object], 
 
 
 @pytest.mark.parametrize(
-    ("name", "metric", "after"),
-    [("pods", GPU, 12), (RESOURCE_CLAIMS, DEVICES, 12), (RESOURCE_CLAIMS, "a.io/b", 8)],
+    ("name", "metric", "after"), [("pods", GPU, 12), (RESOURCE_CLAIMS, DEVICES, 12), (RESOURCE_CLAIMS, "a.io/b", 8)]
 )
 def test_the_gpus_of_resource_claims_count_once_at_the_most_specific_price(name, metric, after) -> None:
     specs: Object = {"pods": {"prices": [a_price("2")]}, RESOURCE_CLAIMS: {}}

@@ -34,13 +34,7 @@ OPENSTACK = an_object(
         "openstack": {
             "constraints": {
                 "machineTypes": [
-                    {
-                        "name": "medium",
-                        "cpu": "2",
-                        "memory": "4Gi",
-                        "volumeType": "ceph",
-                        "volumeSize": "20Gi",
-                    }
+                    {"name": "medium", "cpu": "2", "memory": "4Gi", "volumeType": "ceph", "volumeSize": "20Gi"}
                 ]
             }
         }

@@ -9,12 +9,7 @@ from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 NUMBERS = st.integers(0, 50) | st.integers(0, MAX_MACHINES)
 
 
-@given(
-    st.tuples(NUMBERS, NUMBERS).map(sorted),
-    st.integers(-1, MAX_MACHINES),
-    st.lists(NUMBERS),
-    st.booleans(),
-)
+@given(st.tuples(NUMBERS, NUMBERS).map(sorted), st.integers(-1, MAX_MACHINES), st.lists(NUMBERS), st.booleans())
 def test_the_largest_admitted_number_is_found_whatever_is_tried_first(
     bounds: list[int], limit: int, first: list[int], is_known: bool
 ) -> None:

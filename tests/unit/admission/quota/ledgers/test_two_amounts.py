@@ -56,10 +56,7 @@ def test_a_claim_keeps_its_charge_and_spends_what_runs() -> None:
     for running in ("0", "4", "1", "6", "0"):
         simulator.put(pod({"cpu": "4"}, {"cpu": running}))
         status = simulator.get(QUOTA)["status"]
-        assert (status["used"], status["budget"]["metrics"]["cpu"]["running"]) == (
-            {"cpu": "4"},
-            running,
-        )
+        assert (status["used"], status["budget"]["metrics"]["cpu"]["running"]) == ({"cpu": "4"}, running)
         assert resync(simulator) == []
         simulator.now += timedelta(hours=1)
 

@@ -147,9 +147,7 @@ def test_a_replica_whose_clock_is_behind_adds_to_a_recorded_day(simulator: Quota
     assert summary(simulator) == [(7, "red", [])]
 
 
-def test_days_that_a_wrong_clock_has_closed_are_recorded_when_they_are_over(
-    simulator: QuotaSimulator,
-) -> None:
+def test_days_that_a_wrong_clock_has_closed_are_recorded_when_they_are_over(simulator: QuotaSimulator) -> None:
     start = simulator.now
     simulator.now += timedelta(days=1000)
     simulator.put(claim({"cpu": "2"}))
@@ -159,9 +157,7 @@ def test_days_that_a_wrong_clock_has_closed_are_recorded_when_they_are_over(
     assert count_recorded_days(simulator) == 2
 
 
-def test_admission_writes_no_history_and_a_shared_quota_leaves_no_idle_record(
-    simulator: QuotaSimulator,
-) -> None:
+def test_admission_writes_no_history_and_a_shared_quota_leaves_no_idle_record(simulator: QuotaSimulator) -> None:
     simulator.put(team_quota("red", "red"))
     simulator.follow(NAMESPACE)
     simulator.now += timedelta(days=3)

@@ -81,12 +81,7 @@ def test_children_crowd_only_their_parents_namespaces_and_displace_no_younger_ro
     inside = selectors.select("lab", a_namespace(RESEARCH), None)
     outside = selectors.select("shop", a_namespace(SALES), None)
 
-    assert [quota.uid for quota in inside.quotas[:4]] == [
-        "research",
-        "company",
-        "child-0",
-        "child-1",
-    ]
+    assert [quota.uid for quota in inside.quotas[:4]] == ["research", "company", "child-0", "child-1"]
     assert inside.excess == MAX_CHILDREN - MAX_CHILD_QUOTAS
     assert ([quota.uid for quota in outside.quotas], outside.excess) == (["company"], 0)
     assert reasons(selectors) == {f"child-{MAX_CHILDREN}": "TooManyChildren"}
@@ -102,14 +97,7 @@ def test_grandchildren_count_towards_the_limit_of_their_own_hierarchy_only() -> 
     selection = selectors.select("lab", a_namespace({}), None)
 
     teams = [f"team-{n}" for n in range(MAX_CHILD_QUOTAS - 1)]
-    assert [quota.uid for quota in selection.quotas] == [
-        "company",
-        "sites",
-        "research",
-        "europe",
-        *teams,
-        "berlin",
-    ]
+    assert [quota.uid for quota in selection.quotas] == ["company", "sites", "research", "europe", *teams, "berlin"]
     assert selection.excess == 20 - len(teams)
 
 

@@ -8,13 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.model.line_items import (
-    MAX_PER_DAY,
-    MAX_RUNNING,
-    MAX_WITH_CLUSTER,
-    LineItem,
-    items_in_hours,
-)
+from admission.quota.model.line_items import MAX_PER_DAY, MAX_RUNNING, MAX_WITH_CLUSTER, LineItem, items_in_hours
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
 from admission.quota.write_rules.change import Change
@@ -88,10 +82,7 @@ def test_the_ledger_follows_changes_that_leave_the_cost_alone() -> None:
     simulator.put(a_running_pod(2, cost=5))
 
     simulator.put(a_running_pod(3, cost=5))
-    assert running(simulator) == {
-        LineItem("east", "requests.cpu", per_hour=3 * NANOS): 3,
-        LineItem("east"): 2,
-    }
+    assert running(simulator) == {LineItem("east", "requests.cpu", per_hour=3 * NANOS): 3, LineItem("east"): 2}
     simulator.put(a_running_pod(3, cost=5, cluster="west"))
     assert {item.cluster for item in running(simulator)} == {"west"}
 
@@ -179,8 +170,7 @@ def test_wrong_items_of_an_object_are_found_even_if_the_ledger_agrees(quantity: 
 
 
 @pytest.mark.parametrize(
-    ("hours", "is_recorded", "when"),
-    [(1, False, "today"), (24, False, "on 2026-01-01"), (24, True, "on 2026-01-01")],
+    ("hours", "is_recorded", "when"), [(1, False, "today"), (24, False, "on 2026-01-01"), (24, True, "on 2026-01-01")]
 )
 def test_items_that_a_day_has_lost_are_found(hours: int, is_recorded: bool, when: str) -> None:
     simulator = QuotaSimulator()

@@ -39,12 +39,7 @@ def test_a_metric_that_the_quota_does_not_name_is_unlimited() -> None:
 def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
     used = {"cpu": 8 * NANOS, "memory": 15 * GIB}
     asked = {"cpu": 16 * NANOS, "memory": 10 * GIB, "loadbalancer": NANOS}
-    total = exceeded(
-        ("trial", "total"),
-        limits_of({"cpus": "20", "memory": "20Gi", "loadbalancers": "1"}),
-        used,
-        asked,
-    )
+    total = exceeded(("trial", "total"), limits_of({"cpus": "20", "memory": "20Gi", "loadbalancers": "1"}), used, asked)
     share = exceeded(("trial", "share"), limits_of({"cpu": "10", "memory": "12Gi"}), {}, asked)
 
     error = refusal(creating(), [*total, *share])
@@ -57,19 +52,7 @@ def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
         "to get more, ask the owner of share, and ask the owner of total"
     )
     assert (error.details or {})["causes"] == [
-        {
-            "reason": "QuotaExceeded",
-            "field": "trial/share[cpu]",
-            "message": "requested=16,used=0,limited=10",
-        },
-        {
-            "reason": "QuotaExceeded",
-            "field": "trial/total[cpus]",
-            "message": "requested=16,used=8,limited=20",
-        },
-        {
-            "reason": "QuotaExceeded",
-            "field": "trial/total[memory]",
-            "message": "requested=10Gi,used=15Gi,limited=20Gi",
-        },
+        {"reason": "QuotaExceeded", "field": "trial/share[cpu]", "message": "requested=16,used=0,limited=10"},
+        {"reason": "QuotaExceeded", "field": "trial/total[cpus]", "message": "requested=16,used=8,limited=20"},
+        {"reason": "QuotaExceeded", "field": "trial/total[memory]", "message": "requested=10Gi,used=15Gi,limited=20Gi"},
     ]

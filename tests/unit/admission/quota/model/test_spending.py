@@ -123,11 +123,7 @@ def test_a_new_budget_counts_what_was_spent_before_in_its_period(simulator: Quot
         simulator.put(cpus(4))
     (budget,) = shortages(refused.value)
     assert isinstance(budget, ExhaustedBudget)
-    assert (budget.spent, budget.budget, budget.renews_at) == (
-        nano_hours_of("1496"),
-        nano_hours_of("9"),
-        None,
-    )
+    assert (budget.spent, budget.budget, budget.renews_at) == (nano_hours_of("1496"), nano_hours_of("9"), None)
     assert not budget.next_steps.requestable
     simulator.put(cpus(1))
 
@@ -141,9 +137,7 @@ def test_a_binding_cannot_move_its_charges_to_a_spent_budget(simulator: QuotaSim
         simulator.put(a_binding(quotas=["quota"]))
 
 
-def test_a_total_is_the_sum_of_its_namespaces_although_clocks_differ(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_total_is_the_sum_of_its_namespaces_although_clocks_differ(simulator: QuotaSimulator) -> None:
     simulator.put(a_binding(namespace="other", quotas=["quota"]))
     for hours, claim in ((5, cpus(1, namespace="other")), (-3, cpus(7)), (4, cpus(2))):
         simulator.now += timedelta(hours=hours)
@@ -170,9 +164,7 @@ def test_a_recreated_quota_has_a_new_budget_and_the_old_history(scope: str) -> N
     assert daily_cpu_hours(simulator) == [24, 24, 12]
 
 
-def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(simulator: QuotaSimulator) -> None:
     simulator.put(a_quota(metrics={"example.com/limited": "1"}))
     flood = [[f"example.com/m{batch}-{n}" for n in range(30)] for batch in range(20)]
     for names in (["example.com/old"], *flood, ["example.com/limited"], ["memory"], ["cpu"]):
@@ -185,9 +177,7 @@ def test_a_flood_of_names_is_bounded_and_erases_neither_older_nor_limited_ones(
         assert len(names) < MAX_IDLE_NAMES + 10
 
 
-def test_long_names_that_are_no_longer_used_take_no_more_space_than_short_ones(
-    simulator: QuotaSimulator,
-) -> None:
+def test_long_names_that_are_no_longer_used_take_no_more_space_than_short_ones(simulator: QuotaSimulator) -> None:
     verifier = Verifier()
     domain = ".".join(["a" * 60] * 4)
     verifier.load(1, simulator.records.values())

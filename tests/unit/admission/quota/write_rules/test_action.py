@@ -41,9 +41,7 @@ def simulator() -> QuotaSimulator:
     return simulator
 
 
-def test_an_exceeded_limit_is_counted_and_refuses_once_the_action_is_deny(
-    simulator: QuotaSimulator,
-) -> None:
+def test_an_exceeded_limit_is_counted_and_refuses_once_the_action_is_deny(simulator: QuotaSimulator) -> None:
     simulator.put(team_quota("team", "4", "Warn"))
     assert warnings_of(simulator, cpus(4)) == []
     assert len(warnings_of(simulator, cpus(6))) == 1
@@ -93,9 +91,7 @@ def test_a_binding_can_move_to_a_quota_that_only_warns(simulator: QuotaSimulator
     assert len(warnings_of(simulator, a_binding(quotas=["quota"]))) == 1
 
 
-def test_verify_accepts_an_increase_beyond_a_limit_that_only_warns(
-    simulator: QuotaSimulator,
-) -> None:
+def test_verify_accepts_an_increase_beyond_a_limit_that_only_warns(simulator: QuotaSimulator) -> None:
     simulator.put(team_quota("team", "4", "Warn"))
     simulator.put(cpus(1))
     verifier = Verifier(check_limits=True)

@@ -132,9 +132,7 @@ def test_removing_the_last_shoot_removes_usages_and_ledger(simulator: QuotaSimul
     assert not {NAMESPACE_USAGE, SECRET_USAGE, LEDGER} & simulator.records.keys()
 
 
-def test_a_release_returns_what_was_charged_whatever_the_profile_says_today(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_release_returns_what_was_charged_whatever_the_profile_says_today(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot("one", machines=1))
     simulator.put(a_shoot("two", machines=1))
     simulator.put(builders.a_profile(machines={"small": {"cpu": "64", "gpu": "0", "memory": "1Gi"}}))
@@ -144,9 +142,7 @@ def test_a_release_returns_what_was_charged_whatever_the_profile_says_today(
     assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "2"}
 
 
-def test_a_machine_type_removed_from_the_profile_blocks_nobody_else(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_machine_type_removed_from_the_profile_blocks_nobody_else(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot("one"))
     profile = builders.a_profile(machines={"large": builders.MACHINES["large"]})
     simulator.put(profile)
@@ -181,9 +177,7 @@ def test_a_terminating_shoot_cannot_grow_even_within_its_quotas(simulator: Quota
     assert simulator.get(NAMESPACE_USAGE)["status"]["used"] == {"cpu": "2"}
 
 
-def test_a_terminating_shoot_above_its_limit_shrinks_and_loses_finalizers(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_terminating_shoot_above_its_limit_shrinks_and_loses_finalizers(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=4))
     simulator.put(_with_hard(simulator, PER_NAMESPACE, {"cpu": "0"}))
     simulator.put(terminating(4))
@@ -225,16 +219,11 @@ def test_an_increase_after_a_price_rise_has_to_fit_at_the_new_price_and_is_charg
     assert exceeded_limits(refused.value)["garden-trial/project[cpu]"] == ("20", "4", "16")
 
 
-def test_a_change_to_a_type_that_only_the_new_prices_have_is_charged_by_them(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_change_to_a_type_that_only_the_new_prices_have_is_charged_by_them(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=2))
     machines = {**DEARER, "new": {"cpu": "5", "gpu": "0", "memory": "8Gi"}}
     simulator.put(builders.a_profile(machines=machines))
-    pools = [
-        builders.a_worker(name="one", maximum=1),
-        builders.a_worker(name="two", machine="new", maximum=1),
-    ]
+    pools = [builders.a_worker(name="one", maximum=1), builders.a_worker(name="two", machine="new", maximum=1)]
 
     simulator.put(a_shoot(workers=pools))
 
@@ -257,9 +246,7 @@ def _with_hard(simulator: QuotaSimulator, key: str, metrics: dict[str, str]) -> 
     return quota
 
 
-def test_a_new_expiration_rests_on_the_lifetimes_that_it_was_checked_against(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_new_expiration_rests_on_the_lifetimes_that_it_was_checked_against(simulator: QuotaSimulator) -> None:
     """No limit applies, though the quota allows less than is used by now."""
     simulator.put(a_shoot(machines=2))
     quota = simulator.get(SECRET)

@@ -23,8 +23,7 @@ def fill(simulator: QuotaSimulator) -> int:
 
 
 @pytest.mark.parametrize(
-    ("of_root", "of_child", "expected"),
-    [("pods", "pods", 3), ("pods", "quotaclaims", 3), ("quotaclaims", "pods", 6)],
+    ("of_root", "of_child", "expected"), [("pods", "pods", 3), ("pods", "quotaclaims", 3), ("quotaclaims", "pods", 6)]
 )
 def test_a_top_level_quota_replaces_the_bound(of_root: str, of_child: str, expected: int) -> None:
     simulator = QuotaSimulator()

@@ -142,8 +142,7 @@ def test_corrections_together_cannot_take_a_day_below_zero() -> None:
 
 
 @pytest.mark.parametrize(
-    ("date", "days_later"),
-    [("2025-12-31", 1), ("2026-01-02", 3), ("2026-01-02", 0), ("2026-01-01", KEPT_DAYS + 1)],
+    ("date", "days_later"), [("2025-12-31", 1), ("2026-01-02", 3), ("2026-01-02", 0), ("2026-01-01", KEPT_DAYS + 1)]
 )
 def test_a_day_without_spending_cannot_be_credited(date: str, days_later: int) -> None:
     simulator = overspent()

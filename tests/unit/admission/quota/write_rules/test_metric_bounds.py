@@ -25,9 +25,7 @@ def flood(simulator: QuotaSimulator, namespace: str, *quotas: str) -> None:
         simulator.put(a_claim(f"claim-{claim}", dict.fromkeys(names, "1"), namespace=namespace))
 
 
-def test_a_namespace_with_too_many_metrics_blocks_only_its_own_new_ones(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_namespace_with_too_many_metrics_blocks_only_its_own_new_ones(simulator: QuotaSimulator) -> None:
     flood(simulator, "noisy", "quota")
 
     with raises_status(403, "exceeded quota:", "namespace", MAX_PER_NAMESPACE, "noisy.io/more"):
@@ -38,9 +36,7 @@ def test_a_namespace_with_too_many_metrics_blocks_only_its_own_new_ones(
     simulator.put(a_claim("more", {"noisy.io/more": "1"}, namespace="noisy"))
 
 
-def test_a_quota_with_too_many_metrics_still_takes_those_that_it_limits(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_quota_with_too_many_metrics_still_takes_those_that_it_limits(simulator: QuotaSimulator) -> None:
     for number in range(MAX_PER_QUOTA // MAX_PER_NAMESPACE):
         flood(simulator, f"noisy-{number}", "quota")
     many = {f"example.com/m{n}": "1" for n in range(MAX_CLAIMED_METRICS)}

@@ -103,9 +103,7 @@ def test_a_binding_that_has_waited_in_vain_leaves_nothing(simulator: QuotaSimula
     assert set(simulator.records) == before
 
 
-def test_a_binding_whose_secret_was_not_looked_for_admits_nothing(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_binding_whose_secret_was_not_looked_for_admits_nothing(simulator: QuotaSimulator) -> None:
     shoot = a_shoot(machines=1)
     write = simulator.write(simulator.key_of(shoot), shoot)
     write.attributes.relied_on[CHECKED_BINDINGS] = set()

@@ -6,13 +6,7 @@ from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
-from tests.helpers.in_process.two_quotas import (
-    MACHINE_TYPE,
-    PER_NAMESPACE,
-    SECRET,
-    SECRET_USAGE,
-    with_two_quotas,
-)
+from tests.helpers.in_process.two_quotas import MACHINE_TYPE, PER_NAMESPACE, SECRET, SECRET_USAGE, with_two_quotas
 from tests.helpers.objects import builders
 from tests.helpers.objects.builders import a_shoot
 from tests.helpers.status_errors import exceeded_limits, raises_status
@@ -47,9 +41,7 @@ def test_a_shoot_without_its_profile_is_told_what_was_looked_for(simulator: Quot
         simulator.put(shoot)
 
 
-def test_a_refusal_says_where_its_quotas_lie_after_the_words_of_a_resource_quota(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_refusal_says_where_its_quotas_lie_after_the_words_of_a_resource_quota(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=4))
 
     with pytest.raises(StatusError) as one:
@@ -140,9 +132,7 @@ def test_charges_do_not_move_into_a_full_quota(simulator: QuotaSimulator) -> Non
     assert exceeded_limits(refused.value) == {"garden-trial/second[cpu]": ("6", "0", "5")}
 
 
-def test_a_shoot_keeps_its_type_under_a_new_quota_that_forbids_it_and_cannot_grow(
-    simulator: QuotaSimulator,
-) -> None:
+def test_a_shoot_keeps_its_type_under_a_new_quota_that_forbids_it_and_cannot_grow(simulator: QuotaSimulator) -> None:
     simulator.put(a_shoot(machines=2))
     strict = builders.a_quota(name="strict", scope="project", metrics={"cpu": "80"})
     strict["spec"]["machineTypes"] = ["large"]

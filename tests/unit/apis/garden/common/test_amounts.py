@@ -48,13 +48,7 @@ def test_an_amount_is_displayed_with_a_readable_suffix(metric: str, text: str, e
 
 @pytest.mark.parametrize(
     ("quantity", "shown"),
-    [
-        ("46142857142n", "46.14"),
-        ("999999994n", "1"),
-        ("46500m", "46.5"),
-        ("125m", "0.125"),
-        ("500u", "0.0005"),
-    ],
+    [("46142857142n", "46.14"), ("999999994n", "1"), ("46500m", "46.5"), ("125m", "0.125"), ("500u", "0.0005")],
 )
 def test_gpu_slices_look_the_same_everywhere(quantity: str, shown: str) -> None:
     gpu = "requests.nvidia.com/gpu"
@@ -125,8 +119,7 @@ def test_a_size_is_at_least_one_byte(metric: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "metrics",
-    [{"cpu": "1500m"}, {"memory": "12.1Gi"}, {"memory": "0", "shoots": "0"}, {"memory": "1Mi"}],
+    "metrics", [{"cpu": "1500m"}, {"memory": "12.1Gi"}, {"memory": "0", "shoots": "0"}, {"memory": "1Mi"}]
 )
 def test_plausible_amounts_cause_no_warning(metrics: dict[str, str]) -> None:
     assert warnings(quota(**metrics)) == []

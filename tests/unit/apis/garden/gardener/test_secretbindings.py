@@ -44,11 +44,7 @@ def test_a_shared_secret_comes_with_quotas_of_its_namespace_only(kind: str) -> N
 @pytest.mark.parametrize("kind", ["PrivateSecretBinding", "SecretBinding"])
 def test_a_secret_of_ones_own_may_be_put_under_any_quota(kind: str) -> None:
     binding = an_object(
-        kind,
-        name="b",
-        namespace="dev",
-        secretRef={"name": "s"},
-        quotas=[{"namespace": "sponsor", "name": "q"}],
+        kind, name="b", namespace="dev", secretRef={"name": "s"}, quotas=[{"namespace": "sponsor", "name": "q"}]
     )
 
     assert faults(binding) == []
@@ -80,10 +76,7 @@ def test_a_binding_has_a_secret(kind: str) -> None:
 def test_references_are_names_that_can_exist(name: str) -> None:
     binding = a_binding(secret=name, quotas=[name])
 
-    assert [fault.split(":")[0] for fault in faults(binding)] == [
-        "secretRef.name",
-        "quotas[0].name",
-    ]
+    assert [fault.split(":")[0] for fault in faults(binding)] == ["secretRef.name", "quotas[0].name"]
 
 
 def row(binding: Object) -> list[object]:
@@ -91,10 +84,7 @@ def row(binding: Object) -> list[object]:
 
 
 def test_a_row_shows_secret_and_quotas_with_namespaces_that_are_not_its_own() -> None:
-    assert row(a_binding(quotas=["a", "b"])) == [
-        "garden-trial/account",
-        "garden-trial/a, garden-trial/b",
-    ]
+    assert row(a_binding(quotas=["a", "b"])) == ["garden-trial/account", "garden-trial/a, garden-trial/b"]
     assert row(a_binding(quotas=["a"], quota_namespace="garden-dev")) == ["account", "a"]
 
 

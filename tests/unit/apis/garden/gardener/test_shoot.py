@@ -64,15 +64,9 @@ def test_a_cluster_stays_on_its_provider() -> None:
     [
         ({"profile": "other"}, "spec.cloud.profile"),
         ({"region": "other"}, "spec.cloud.region"),
-        (
-            {"secretBindingRef": {"name": "other", "kind": "CrossSecretBinding"}},
-            "spec.cloud.secretBindingRef.name",
-        ),
+        ({"secretBindingRef": {"name": "other", "kind": "CrossSecretBinding"}}, "spec.cloud.secretBindingRef.name"),
         ({"secretBindingRef": {"name": "binding"}}, "spec.cloud.secretBindingRef.kind"),
-        (
-            {"secretBindingRef": {"name": "binding", "kind": "SecretBinding"}},
-            "spec.cloud.secretBindingRef.kind",
-        ),
+        ({"secretBindingRef": {"name": "binding", "kind": "SecretBinding"}}, "spec.cloud.secretBindingRef.kind"),
     ],
 )
 def test_profile_region_and_binding_are_immutable(changes: Object, field: str) -> None:
@@ -111,10 +105,7 @@ def test_another_surge_is_refused(surge: object) -> None:
     assert len(faults(with_worker(maxSurge=surge))) == 1
 
 
-@pytest.mark.parametrize(
-    "field",
-    ["name", "machineType", "volumeType", "volumeSize", "autoScalerMin", "autoScalerMax"],
-)
+@pytest.mark.parametrize("field", ["name", "machineType", "volumeType", "volumeSize", "autoScalerMin", "autoScalerMax"])
 def test_a_worker_must_have_every_field_that_determines_its_charge(field: str) -> None:
     assert faults(with_worker(**{field: None})) == [f"spec.cloud.aws.workers[0].{field}: Required value"]
 
@@ -210,12 +201,7 @@ def test_fields_that_quotas_do_not_count_are_preserved() -> None:
 
     settled = settle(shoot)
 
-    for path in (
-        ["spec", "own"],
-        ["spec", "cloud", "own"],
-        ["spec", "cloud", "aws", "own"],
-        ["status"],
-    ):
+    for path in (["spec", "own"], ["spec", "cloud", "own"], ["spec", "cloud", "aws", "own"], ["status"]):
         found: Any = settled
         given: Any = before
         for step in path:

@@ -49,12 +49,7 @@ def test_a_meter_that_cannot_work_is_refused(meter: Object, start: str, facts: l
 def test_the_meter_of_nodes_needs_no_field() -> None:
     spec = settle(an_object("Meter", name="nodes", spec={}))["spec"]
 
-    assert spec == {
-        "version": "v1",
-        "action": "Deny",
-        "failurePolicy": "Fail",
-        "namespaceSelector": {},
-    }
+    assert spec == {"version": "v1", "action": "Deny", "failurePolicy": "Fail", "namespaceSelector": {}}
 
 
 @pytest.mark.parametrize(

@@ -53,8 +53,7 @@ def test_an_unknown_metric_is_told_where_the_known_ones_are_listed() -> None:
 
 
 @pytest.mark.parametrize(
-    ("first", "second"),
-    [("cpu", "cpus"), ("gpus", "gpu"), ("storage.x", "disk.x"), ("loadbalancer", "loadbalancers")],
+    ("first", "second"), [("cpu", "cpus"), ("gpus", "gpu"), ("storage.x", "disk.x"), ("loadbalancer", "loadbalancers")]
 )
 def test_a_metric_has_one_of_its_two_names(first: str, second: str) -> None:
     [fault] = faults(with_spec(metrics={first: "1", second: "1"}))

@@ -34,10 +34,7 @@ def an_expression(operator: str, *values: str, key: str = "team") -> Object:
         (a_quota(scope="project", parent="platform/all"), [PATH]),
         (a_quota(scope="shared", parent="platform/all"), [PATH]),
         (a_quota(scope="secret", parent="platform/all"), [PATH]),
-        (
-            a_quota(scope="shared", selects={}, parent="garden-trial/all"),
-            ["spec.parentRef.namespace"],
-        ),
+        (a_quota(scope="shared", selects={}, parent="garden-trial/all"), ["spec.parentRef.namespace"]),
         (with_selector({}, clusterLifetimeDays=1), ["spec.clusterLifetimeDays"]),
         (with_selector({}, machineTypes=[]), ["spec.machineTypes"]),
         (with_selector({"matchLabels": {"a b": "c"}}), [f"{PATH}.matchLabels"]),

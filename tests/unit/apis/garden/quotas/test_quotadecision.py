@@ -44,11 +44,7 @@ def test_a_grant_without_terms_is_what_was_requested() -> None:
 
 
 def test_less_can_be_granted() -> None:
-    less = {
-        "metrics": {"gpu": "1"},
-        "additionalLifetimeDays": 0,
-        "expirationTime": "2026-05-02T00:00:00Z",
-    }
+    less = {"metrics": {"gpu": "1"}, "additionalLifetimeDays": 0, "expirationTime": "2026-05-02T00:00:00Z"}
 
     status = decide(decision="Grant", message="one is enough", **less)
 

@@ -19,10 +19,7 @@ def test_a_request_for_nothing_is_refused(metrics: dict[str, str]) -> None:
 
 
 def test_an_amount_of_0_is_valid_beside_something_else() -> None:
-    for request in (
-        a_request(metrics={"cpu": "0", "gpu": "1"}),
-        a_request(metrics={"cpu": "0"}, days=1),
-    ):
+    for request in (a_request(metrics={"cpu": "0", "gpu": "1"}), a_request(metrics={"cpu": "0"}, days=1)):
         assert list(QUOTA_REQUEST.rules(request, None)) == []
 
 

@@ -90,10 +90,7 @@ def test_a_document_may_start_indented_and_go_on_densely(start: bytes) -> None:
 
 
 def test_the_largest_integers_are_exact() -> None:
-    assert decode_json(b"[18446744073709551615,-9223372036854775808]").value == [
-        2**64 - 1,
-        -(2**63),
-    ]
+    assert decode_json(b"[18446744073709551615,-9223372036854775808]").value == [2**64 - 1, -(2**63)]
 
 
 def test_long_digits_in_texts_and_fractions_are_no_integers() -> None:
@@ -124,13 +121,7 @@ def test_the_last_of_duplicate_fields_counts() -> None:
 
 
 @pytest.mark.parametrize(
-    "data",
-    [
-        b'{"a":":::","b":{"a":"\\u003a"}}',
-        b'[{"a":1},{"a":1}]',
-        b'{"a":"\\"a\\":1,\\"a\\":2"}',
-        b"{}",
-    ],
+    "data", [b'{"a":":::","b":{"a":"\\u003a"}}', b'[{"a":1},{"a":1}]', b'{"a":"\\"a\\":1,\\"a\\":2"}', b"{}"]
 )
 def test_no_duplicates_are_found_where_there_are_none(data: bytes) -> None:
     assert decode_json(data).duplicates == ()
@@ -190,8 +181,7 @@ def test_a_copy_shares_nothing() -> None:
 
 @pytest.mark.parametrize(
     ("value", "name"),
-    [({}, "object"), ([], "array"), ("", "string"), (True, "bool"), (None, "null"), (1, "number"),
-     (1.5, "number")],
-)  # fmt: skip
+    [({}, "object"), ([], "array"), ("", "string"), (True, "bool"), (None, "null"), (1, "number"), (1.5, "number")],
+)
 def test_types_have_gos_names(value: object, name: str) -> None:
     assert codec.json_type(value) == name

@@ -36,9 +36,7 @@ def test_scalars_are_resolved_as_by_sigs_k8s_io_yaml(text: str, expected: object
 
 def test_keys_become_text() -> None:
     data = b"1: a\nyes: b\n1.5: c\n2.0: d\n'x': e\n0x10: f\n"
-    assert decode_yaml(data).value == {
-        "1": "a", "true": "b", "1.5": "c", "2": "d", "x": "e", "16": "f",
-    }  # fmt: skip
+    assert decode_yaml(data).value == {"1": "a", "true": "b", "1.5": "c", "2": "d", "x": "e", "16": "f"}
 
 
 @pytest.mark.parametrize(
@@ -67,8 +65,7 @@ def test_bytes_that_are_not_a_document_are_refused(data: bytes, message: str) ->
 
 
 @pytest.mark.parametrize(
-    "data",
-    [b"\xff\xfe\xff", b"a: \x01", b'a: "\\ud800"', b"%YAML 9.9\n---\na", b"\tb: 1", b"@a", b"`a`"],
+    "data", [b"\xff\xfe\xff", b"a: \x01", b'a: "\\ud800"', b"%YAML 9.9\n---\na", b"\tb: 1", b"@a", b"`a`"]
 )
 def test_input_that_cannot_be_parsed_is_refused(data: bytes) -> None:
     assert refusal(data).startswith("error converting YAML to JSON: yaml: ")
@@ -174,9 +171,13 @@ def test_the_number_of_nodes_is_bounded() -> None:
         {"b": "yes", "a": ["1.14", "y", "~", "", "null", "0x1", "1e3", "08", ".inf", "<<", "=", "-"]},
         {"a": [1, 1.5, True, None, {}, []], "long": "x" * 500, "lines": "a\nb\n\n c", "ü": "€😀"},
         {"n": 1e21, "m": 1e-9, "k": 3.0, "t": "2001-01-01", "s": " lead", "c": "a: b # c"},
-        [], {}, "x", None, 7,
+        [],
+        {},
+        "x",
+        None,
+        7,
     ],
-)  # fmt: skip
+)
 def test_what_is_written_reads_back(value: Any) -> None:
     assert decode_yaml(encode_yaml(value)).value == value
 

@@ -151,8 +151,10 @@ def test_several_conflicts_are_grouped_by_manager() -> None:
     )
     assert error.details is not None
     assert error.details["causes"][0] == {
-        "reason": "FieldManagerConflict", "message": 'conflict with "alice"', "field": ".spec.scope",
-    }  # fmt: skip
+        "reason": "FieldManagerConflict",
+        "message": 'conflict with "alice"',
+        "field": ".spec.scope",
+    }
 
 
 def test_a_conflict_about_the_status_names_the_subresource() -> None:
@@ -219,7 +221,7 @@ def test_kubectl_does_not_take_over_what_others_changed_since() -> None:
         ),
         ({"clusterLifetimeDays": "x"}, ".spec.clusterLifetimeDays: expected numeric (int or float), got string"),
     ],
-)  # fmt: skip
+)
 def test_a_configuration_that_does_not_match_the_schema_is_a_400(spec: Any, fault: str) -> None:
     error = refusal(None, a_config(**spec))
     prefix = f"failed to create typed patch object (/a; {API_VERSION}, Kind=Quota): "
@@ -230,12 +232,15 @@ def test_a_configuration_that_does_not_match_the_schema_is_a_400(spec: Any, faul
 @pytest.mark.parametrize(
     ("workers", "fault"),
     [
-        ([{}], 'element 0: associative list with keys has an element that omits all key fields ["name"] '
-         '(and doesn\'t have default values for any key fields)'),
+        (
+            [{}],
+            'element 0: associative list with keys has an element that omits all key fields ["name"] '
+            "(and doesn't have default values for any key fields)",
+        ),
         ([1], "element 0: associative list with keys may not have non-map elements"),
         ([{"name": "a"}, {"name": "a"}], 'duplicate entries for key [name="a"]'),
     ],
-)  # fmt: skip
+)
 def test_items_need_their_keys(workers: Any, fault: str) -> None:
     shoot = a_shoot()
     shoot["spec"]["cloud"]["aws"]["workers"] = workers
@@ -273,10 +278,7 @@ def test_an_applied_object_with_only_an_empty_list_is_kept() -> None:
     assert live["spec"] == {"cloud": {"aws": {"workers": []}}}
 
 
-@pytest.mark.parametrize(
-    "last",
-    ["", "{", "[]", '{"apiVersion":"v1"}', f'{{"apiVersion":"{API_VERSION}","nope":1}}'],
-)
+@pytest.mark.parametrize("last", ["", "{", "[]", '{"apiVersion":"v1"}', f'{{"apiVersion":"{API_VERSION}","nope":1}}'])
 def test_an_invalid_last_applied_configuration_is_ignored(last: str) -> None:
     live = a_quota(metrics={"cpu": "1"})
     live["metadata"]["annotations"] = {LAST_APPLIED: last}
@@ -296,7 +298,7 @@ def test_the_last_applied_annotation_does_not_contain_itself() -> None:
 @pytest.mark.parametrize(
     ("version", "shown"),
     [("v1", "/v1, Kind=Quota"), ("a/b/c", "/, Kind="), (1, "/, Kind=Quota"), ("x.y/v1", "x.y/v1, Kind=Quota")],
-)  # fmt: skip
+)
 def test_another_kind_of_object_is_a_bad_request(version: Any, shown: str) -> None:
     error = refusal(None, {**a_config(), "apiVersion": version})
     assert (error.code, error.message) == (400, f"invalid object type: {shown}")

@@ -4,13 +4,7 @@ import pytest
 
 from apis.garden.v1beta1.register import QUOTA, SHOOT
 from apis.meta.encoding import codec
-from apis.meta.fieldmanager.managed_fields import (
-    ANCIENT,
-    MAX_UPDATE_MANAGERS,
-    Entries,
-    default_field_manager,
-    identity,
-)
+from apis.meta.fieldmanager.managed_fields import ANCIENT, MAX_UPDATE_MANAGERS, Entries, default_field_manager, identity
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater, keep_times
 from apis.meta.schema.structural import ABSENT
 from apis.meta.values import Object
@@ -149,14 +143,17 @@ def test_empty_entries_from_a_client_end_the_tracking(sent: list[Any]) -> None:
 @pytest.mark.parametrize(
     "sent",
     [
-        None, "x", [1], [{"manager": "x"}],
+        None,
+        "x",
+        [1],
+        [{"manager": "x"}],
         [{"manager": "x", "operation": "Update", "apiVersion": "v", "fieldsType": "Other"}],
         [{"manager": "x", "operation": "Other", "apiVersion": "v", "fieldsType": "FieldsV1"}],
         [{"manager": 1, "operation": "Apply", "apiVersion": "v", "fieldsType": "FieldsV1"}],
         [{"manager": "x", "operation": "Apply", "apiVersion": "v", "fieldsType": "FieldsV1", "fieldsV1": {"q": {}}}],
         [{"manager": "x", "operation": "Apply", "apiVersion": "v", "fieldsType": "FieldsV1", "time": "noon"}],
     ],
-)  # fmt: skip
+)
 def test_invalid_entries_from_a_client_are_ignored(sent: Any) -> None:
     old = tracked(a_quota())
     entries = QUOTAS.updated(old, old, manager="bob", timestamp=T1, given=sent)
@@ -221,10 +218,15 @@ def test_the_new_time_is_kept_if_the_object_changed() -> None:
 @pytest.mark.parametrize(
     ("named", "agent", "expected"),
     [
-        ("me", "x/1", "me"), ("", "kubectl/v1.30 (linux)", "kubectl"), ("", "curl", "curl"),
-        ("", "", ""), ("", "x" * 200, "x" * 128), ("", "a\x00b/1", "ab"), ("", "ä" * 100, "ä" * 64),
+        ("me", "x/1", "me"),
+        ("", "kubectl/v1.30 (linux)", "kubectl"),
+        ("", "curl", "curl"),
+        ("", "", ""),
+        ("", "x" * 200, "x" * 128),
+        ("", "a\x00b/1", "ab"),
+        ("", "ä" * 100, "ä" * 64),
     ],
-)  # fmt: skip
+)
 def test_the_manager_is_who_the_client_says_it_is(named: str, agent: str, expected: str) -> None:
     assert default_field_manager(named, agent) == expected
 

@@ -18,20 +18,21 @@ GVK = "x-kubernetes-group-version-kind"
 PREFIX = "io.sapcloud.garden.v1beta1."
 META = "io.k8s.apimachinery.pkg.apis.meta.v1."
 
-BELOW = Subresource(
-    "scale",
-    "Scale",
-    Struct(doc="A size.", fields={"size": Integer(doc="It.")}),
-)
+BELOW = Subresource("scale", "Scale", Struct(doc="A size.", fields={"size": Integer(doc="It.")}))
 DESCRIBED = OpenAPIConfig(RESOURCES, "1", PATCH_TYPES, {"shoots": [BELOW]})
 
 V2 = builder.build_v2(DESCRIBED)
 V3 = builder.build_v3(DESCRIBED)
 
 VERBS = {
-    "list": "list", "get": "get", "post": "create", "put": "update", "patch": "patch",
-    "delete": "delete", "deletecollection": "deletecollection",
-}  # fmt: skip
+    "list": "list",
+    "get": "get",
+    "post": "create",
+    "put": "update",
+    "patch": "patch",
+    "delete": "delete",
+    "deletecollection": "deletecollection",
+}
 
 
 def definitions(document: Object) -> dict[str, Object]:

@@ -121,11 +121,7 @@ def test_parameters_are_encoded_by_location() -> None:
 
 @pytest.mark.parametrize(
     ("definition", "field"),
-    [
-        ({"oneOf": []}, "oneOf"),
-        ({"nullable": True}, "nullable"),
-        ({"properties": {"a": {"anyOf": []}}}, "anyOf"),
-    ],
+    [({"oneOf": []}, "oneOf"), ({"nullable": True}, "nullable"), ({"properties": {"a": {"anyOf": []}}}, "anyOf")],
 )
 def test_fields_that_version_2_does_not_have_are_refused(definition, field) -> None:
     with pytest.raises(gnostic.UnknownField, match=field):

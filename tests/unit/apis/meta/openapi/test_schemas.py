@@ -32,16 +32,15 @@ PRESERVED = {"x-kubernetes-preserve-unknown-fields": True}
             {"type": "string", "pattern": "^a", "minLength": 1, "maxLength": 2},
         ),
         (String(format=Format.DATE_TIME), {"type": "string", "format": "date-time"}),
-        (
-            Integer(minimum=0, maximum=9),
-            {"type": "integer", "format": "int64", "minimum": 0, "maximum": 9},
-        ),
+        (Integer(minimum=0, maximum=9), {"type": "integer", "format": "int64", "minimum": 0, "maximum": 9}),
         (Boolean(default=False), {"type": "boolean", "default": False}),
-        (MapOf(values=Boolean(), max_properties=3),
-         {"type": "object", "additionalProperties": {"type": "boolean"}, "maxProperties": 3}),
+        (
+            MapOf(values=Boolean(), max_properties=3),
+            {"type": "object", "additionalProperties": {"type": "boolean"}, "maxProperties": 3},
+        ),
         (Anything(), PRESERVED),
     ],
-)  # fmt: skip
+)
 def test_both_versions_describe_a_scalar_in_the_same_way(node, schema) -> None:
     assert schema_of(node, V2) == schema == schema_of(node, V3)
 
@@ -73,10 +72,7 @@ def test_a_set_is_merged_and_an_atomic_list_is_not() -> None:
     merged = schema_of(ListOf(items=String(), semantics=ListType.SET), V3)
     replaced = schema_of(ListOf(items=String(), min_items=1, max_items=2), V3)
 
-    assert (merged["x-kubernetes-list-type"], merged["x-kubernetes-patch-strategy"]) == (
-        "set",
-        "merge",
-    )
+    assert (merged["x-kubernetes-list-type"], merged["x-kubernetes-patch-strategy"]) == ("set", "merge")
     assert replaced == {
         "type": "array",
         "items": {"type": "string"},
@@ -103,10 +99,7 @@ def test_a_reference_stands_alone_in_version_3_and_beside_its_description_in_ver
     node = QuantityText(doc="CPUs.")
 
     assert schema_of(node, V2) == {"description": "CPUs.", "$ref": f"#/definitions/{QUANTITY}"}
-    assert schema_of(node, V3) == {
-        "description": "CPUs.",
-        "allOf": [{"$ref": f"#/components/schemas/{QUANTITY}"}],
-    }
+    assert schema_of(node, V3) == {"description": "CPUs.", "allOf": [{"$ref": f"#/components/schemas/{QUANTITY}"}]}
     assert schema_of(Ref(name="x"), V3) == {"$ref": "#/components/schemas/x"}
 
 

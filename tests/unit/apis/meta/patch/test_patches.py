@@ -7,13 +7,7 @@ import pytest
 
 from apis.meta.encoding.codec import MAX_DEPTH
 from apis.meta.errors import StatusError
-from apis.meta.patch.patches import (
-    MAX_OPERATIONS,
-    Patch,
-    merge,
-    parse_json_patch,
-    parse_merge_patch,
-)
+from apis.meta.patch.patches import MAX_OPERATIONS, Patch, merge, parse_json_patch, parse_merge_patch
 from tests.helpers.pace import times_longer
 
 OBJECT: dict[str, Any] = {
@@ -77,14 +71,8 @@ def test_a_merge_patch_leaves_the_object_alone_and_can_be_applied_again() -> Non
     ("data", "message"),
     [
         (b"{", "error decoding patch: unexpected end of JSON input"),
-        (
-            b"[]",
-            "error decoding patch: json: cannot unmarshal array into Go value of type map[string]interface {}",
-        ),
-        (
-            b'"x"',
-            "error decoding patch: json: cannot unmarshal string into Go value of type map[string]interface {}",
-        ),
+        (b"[]", "error decoding patch: json: cannot unmarshal array into Go value of type map[string]interface {}"),
+        (b'"x"', "error decoding patch: json: cannot unmarshal string into Go value of type map[string]interface {}"),
     ],
 )
 def test_a_merge_patch_that_is_not_an_object_is_a_bad_request(data: bytes, message: str) -> None:
@@ -103,11 +91,7 @@ def test_json_patch_operations() -> None:
         {"op": "remove", "path": "/metadata/labels/a"},
     ) == {
         "metadata": {"name": "a", "labels": {"b/c": "2"}},
-        "spec": {
-            "scope": "project",
-            "metrics": {"cpu": "10", "gpus": "10"},
-            "list": [1, None, 3, 4],
-        },
+        "spec": {"scope": "project", "metrics": {"cpu": "10", "gpus": "10"}, "list": [1, None, 3, 4]},
     }
 
 
@@ -119,21 +103,9 @@ def test_json_patch_operations() -> None:
             'test "/spec/scope"',
             'the value is "project", not "secret"',
         ),
-        (
-            {"op": "test", "path": "/spec/none", "value": 1},
-            'test "/spec/none"',
-            "the value is absent or null, not 1",
-        ),
-        (
-            {"op": "test", "path": "/spec/list/0", "value": True},
-            'test "/spec/list/0"',
-            "the value is 1, not true",
-        ),
-        (
-            {"op": "test", "path": "/spec/scope"},
-            'test "/spec/scope"',
-            'the value is "project", not absent or null',
-        ),
+        ({"op": "test", "path": "/spec/none", "value": 1}, 'test "/spec/none"', "the value is absent or null, not 1"),
+        ({"op": "test", "path": "/spec/list/0", "value": True}, 'test "/spec/list/0"', "the value is 1, not true"),
+        ({"op": "test", "path": "/spec/scope"}, 'test "/spec/scope"', 'the value is "project", not absent or null'),
         (
             {"op": "test", "path": "/spec/none/deep", "value": None},
             'test "/spec/none/deep"',
@@ -171,38 +143,14 @@ def test_json_patch_operations() -> None:
             'add "/spec/list/-5"',
             "index -5 is out of range for an array of 3 items",
         ),
-        (
-            {"op": "remove", "path": "/spec/list/-"},
-            'remove "/spec/list/-"',
-            '"-" is not an array index',
-        ),
-        (
-            {"op": "add", "path": "/spec/list/x", "value": 1},
-            'add "/spec/list/x"',
-            '"x" is not an array index',
-        ),
-        (
-            {"op": "add", "path": "spec", "value": 1},
-            'add "spec"',
-            'path "spec" does not begin with a slash',
-        ),
+        ({"op": "remove", "path": "/spec/list/-"}, 'remove "/spec/list/-"', '"-" is not an array index'),
+        ({"op": "add", "path": "/spec/list/x", "value": 1}, 'add "/spec/list/x"', '"x" is not an array index'),
+        ({"op": "add", "path": "spec", "value": 1}, 'add "spec"', 'path "spec" does not begin with a slash'),
         ({"op": "add"}, "add", "it has no path"),
         ({"op": "copy", "path": "/x"}, 'copy "/x"', "it has no from"),
-        (
-            {"op": "copy", "from": "/none/x", "path": "/x"},
-            'copy "/x"',
-            '"/none" does not exist',
-        ),
-        (
-            {"op": "move", "from": "/spec", "path": "/spec/inside"},
-            'move "/spec/inside"',
-            '"/spec" does not exist',
-        ),
-        (
-            {},
-            "no op",
-            "unknown operation; the known ones are add, remove, replace, move, copy, test",
-        ),
+        ({"op": "copy", "from": "/none/x", "path": "/x"}, 'copy "/x"', '"/none" does not exist'),
+        ({"op": "move", "from": "/spec", "path": "/spec/inside"}, 'move "/spec/inside"', '"/spec" does not exist'),
+        ({}, "no op", "unknown operation; the known ones are add, remove, replace, move, copy, test"),
     ],
 )
 def test_an_operation_that_does_not_fit_is_named_with_the_reason(
@@ -284,9 +232,10 @@ def test_a_json_patch_that_is_not_a_list_of_operations_is_a_bad_request(data: by
 
 def test_a_patch_can_be_applied_again() -> None:
     patch = json_patch(
-        {"op": "add", "path": "/x", "value": {}}, {"op": "add", "path": "/x/y", "value": [1]},
+        {"op": "add", "path": "/x", "value": {}},
+        {"op": "add", "path": "/x/y", "value": [1]},
         {"op": "add", "path": "/x/y/-", "value": 2},
-    )  # fmt: skip
+    )
     first = patch.apply(copy.deepcopy(OBJECT))
     assert patch.apply(copy.deepcopy(OBJECT)) == first
     assert first["x"] == {"y": [1, 2]}
@@ -318,10 +267,7 @@ def test_depth_is_bounded() -> None:
     for _ in range(MAX_DEPTH - 4):
         nested = {"a": nested}
     deep = "/spec" + "/a" * (MAX_DEPTH - 10)
-    operations = [
-        {"op": "replace", "path": "/spec", "value": nested},
-        {"op": "add", "path": deep, "value": {"b": 1}},
-    ]
+    operations = [{"op": "replace", "path": "/spec", "value": nested}, {"op": "add", "path": deep, "value": {"b": 1}}]
     assert applied(*operations)
     assert refusal(lambda: applied(operations[0], {**operations[1], "value": nested})).code == 422
 

@@ -31,10 +31,7 @@ def workers(shoot: Object) -> list[tuple[str, int]]:
 
 
 SHOOT_AB = a_shoot(workers=[a_worker(name="a"), a_worker(name="b")])
-QUOTA_ABC = {
-    **a_quota(),
-    "spec": {"scope": "secret", "metrics": {}, "machineTypes": ["a", "b", "c"]},
-}
+QUOTA_ABC = {**a_quota(), "spec": {"scope": "secret", "metrics": {}, "machineTypes": ["a", "b", "c"]}}
 
 
 def test_objects_are_merged_and_nulls_delete() -> None:
@@ -76,19 +73,13 @@ def test_an_object_is_emptied_on_demand() -> None:
 def test_an_order_is_followed_and_other_items_keep_their_position() -> None:
     shoot = a_shoot(workers=[a_worker(name=name) for name in "abcd"])
     order = [{"name": "d"}, {"name": "b"}]
-    new = patched(
-        shoot,
-        aws(**{"$setElementOrder/workers": order, "workers": [{"name": "b", "autoScalerMax": 5}]}),
-    )
+    new = patched(shoot, aws(**{"$setElementOrder/workers": order, "workers": [{"name": "b", "autoScalerMax": 5}]}))
     assert workers(new) == [("a", 1), ("c", 1), ("d", 1), ("b", 5)]
 
 
 def test_an_order_alone_orders() -> None:
     order = [{"name": "b"}, {"name": "a"}]
-    assert workers(patched(SHOOT_AB, aws(**{"$setElementOrder/workers": order}))) == [
-        ("b", 1),
-        ("a", 1),
-    ]
+    assert workers(patched(SHOOT_AB, aws(**{"$setElementOrder/workers": order}))) == [("b", 1), ("a", 1)]
 
 
 def test_an_order_that_does_not_fit_the_patch_is_refused() -> None:
@@ -141,10 +132,7 @@ def test_an_undeclared_list_is_replaced() -> None:
 
 
 def test_directives_in_new_values_are_executed() -> None:
-    new = patched(
-        a_shoot(),
-        {"spec": {"new": {"a": None, "b": {"$patch": "delete"}, "$retainKeys": [], "c": 1}}},
-    )
+    new = patched(a_shoot(), {"spec": {"new": {"a": None, "b": {"$patch": "delete"}, "$retainKeys": [], "c": 1}}})
     assert new["spec"]["new"] == {"c": 1}
 
 
@@ -159,7 +147,7 @@ def test_directives_in_new_values_are_executed() -> None:
         (aws(**{"$deleteFromPrimitiveList": []}), "invalid patch format of primitive list"),
         (aws(**{"$setElementOrder/workers": {}}), "expected a []interface {}, but received a map[string]interface {}"),
     ],
-)  # fmt: skip
+)
 def test_an_invalid_patch_is_a_bad_request(changes: Any, message: str) -> None:
     error = refusal(SHOOT_AB, changes)
     assert (error.code, error.message) == (400, message)
@@ -192,11 +180,7 @@ def test_lists_of_thousands_of_items_are_merged_in_proportion_to_their_length() 
     removed = [{"type": name, "$patch": "delete"} for name in names]
 
     new = patched(
-        quota,
-        {
-            "status": {"conditions": [*added, *removed]},
-            "spec": {"$deleteFromPrimitiveList/machineTypes": names},
-        },
+        quota, {"status": {"conditions": [*added, *removed]}, "spec": {"$deleteFromPrimitiveList/machineTypes": names}}
     )
 
     assert new["status"]["conditions"] == added

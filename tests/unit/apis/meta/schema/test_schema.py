@@ -113,14 +113,7 @@ def test_fields_of_an_absent_struct_are_not_defaulted() -> None:
 
 @pytest.mark.parametrize(
     ("given", "kept"),
-    [
-        ("1024Gi", "1024Gi"),
-        ("12.50", "12.50"),
-        (3, "3"),
-        (0.5, "0.5"),
-        ("many", "many"),
-        (True, True),
-    ],
+    [("1024Gi", "1024Gi"), ("12.50", "12.50"), (3, "3"), (0.5, "0.5"), ("many", "many"), (True, True)],
 )
 def test_quantities_keep_their_notation(given: object, kept: object) -> None:
     assert defaulted({"q": given}, q=QuantityText()) == {"q": kept}

@@ -77,14 +77,7 @@ def test_invalid_and_missing_fields_are_reported_in_the_order_of_their_declarati
 
 @pytest.mark.parametrize(
     ("value", "name"),
-    [
-        (1, "integer"),
-        (1.5, "number"),
-        (True, "boolean"),
-        ([], "array"),
-        ({}, "object"),
-        (None, "null"),
-    ],
+    [(1, "integer"), (1.5, "number"), (True, "boolean"), ([], "array"), ({}, "object"), (None, "null")],
 )
 def test_a_wrong_type_is_named(value: object, name: str) -> None:
     message = f'Invalid value: "{name}": f in body must be of type string: "{name}"'
@@ -118,11 +111,7 @@ def test_each_type_refuses_others(node: SchemaNode, value: object, wanted: str) 
         (String(min_length=1), "", 'Invalid value: "": f in body should be at least 1 chars long'),
         (String(max_length=2), "abc", "Too long: may not be more than 2 bytes"),
         (String(pattern="^a$"), "a\n", "Invalid value: \"a\\n\": f in body should match '^a$'"),
-        (
-            String(format=Format.DATE_TIME),
-            "noon",
-            'Invalid value: "noon": f in body must be of type date-time: "noon"',
-        ),
+        (String(format=Format.DATE_TIME), "noon", 'Invalid value: "noon": f in body must be of type date-time: "noon"'),
         (QuantityText(minimum="0"), "-1", 'Invalid value: "-1": must be greater than or equal to 0'),
         (QuantityText(), "1e101", 'Invalid value: "1e101": must be less than or equal to 1e100'),
         (IntOrString(minimum=0), -1, "Invalid value: -1: f in body should be greater than or equal to 0"),
@@ -132,7 +121,7 @@ def test_each_type_refuses_others(node: SchemaNode, value: object, wanted: str) 
         (ListOf(items=Anything(), min_items=1), [], "Invalid value: 0: f in body should have at least 1 items"),
         (MapOf(values=Anything(), max_properties=1), {"a": 1, "b": 2}, "Too many: 2: must have at most 1 item"),
     ],
-)  # fmt: skip
+)
 def test_a_value_out_of_bounds_is_reported(node: SchemaNode, value: object, message: str) -> None:
     assert messages(node, value) == [message]
 

@@ -8,10 +8,7 @@ SPEC: FieldSet = {"f:spec": {".": {}, "f:a": {}, "f:b": {"f:c": {}}}}
 
 def test_a_union_has_the_members_of_both_in_order() -> None:
     other: FieldSet = {"f:metadata": {"f:x": {}}, "f:spec": {"f:b": {}}}
-    expected = {
-        "f:metadata": {"f:x": {}},
-        "f:spec": {".": {}, "f:a": {}, "f:b": {".": {}, "f:c": {}}},
-    }
+    expected = {"f:metadata": {"f:x": {}}, "f:spec": {".": {}, "f:a": {}, "f:b": {".": {}, "f:c": {}}}}
     joint = field_set.union(SPEC, other)
     assert joint == expected
     assert list(joint) == list(expected)
@@ -55,9 +52,7 @@ def test_paths_list_parents_before_children() -> None:
         "f:a": {".": {}, "f:x": {}},
         "f:b": {'k:{"name":"n","port":1}': {".": {}, "f:y": {}}, 'v:"s"': {}},
     }
-    assert list(field_set.paths(fields)) == [
-        ".a", ".a.x", '.b[name="n",port=1]', '.b[="s"]', '.b[name="n",port=1].y',
-    ]  # fmt: skip
+    assert list(field_set.paths(fields)) == [".a", ".a.x", '.b[name="n",port=1]', '.b[="s"]', '.b[name="n",port=1].y']
 
 
 def test_what_a_client_sends_is_brought_into_canonical_form() -> None:

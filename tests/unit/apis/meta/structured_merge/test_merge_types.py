@@ -20,10 +20,7 @@ from apis.meta.structured_merge.merge_types import same
 from apis.meta.structured_merge.schema_conversion import compile_type
 
 PORTS = ListOf(
-    items=Struct(
-        fields={"port": Integer(), "protocol": String(default="TCP"), "on": Boolean()},
-        required=("port",),
-    ),
+    items=Struct(fields={"port": Integer(), "protocol": String(default="TCP"), "on": Boolean()}, required=("port",)),
     semantics=ListType.MAP,
     keys=("port", "protocol"),
 )
@@ -39,10 +36,7 @@ def faults_of(node: SchemaNode, value: Any) -> list[str]:
 
 def test_items_are_identified_by_all_their_keys_including_defaults() -> None:
     stated = compile_type(PORTS).to_field_set([{"port": 53, "protocol": "UDP"}, {"port": 53, "on": True}])
-    assert stated == {
-        TCP: {".": {}, "f:on": {}, "f:port": {}},
-        UDP: {".": {}, "f:port": {}, "f:protocol": {}},
-    }
+    assert stated == {TCP: {".": {}, "f:on": {}, "f:port": {}}, UDP: {".": {}, "f:port": {}, "f:protocol": {}}}
 
 
 def test_numbers_in_keys_are_ordered_as_numbers() -> None:
@@ -52,9 +46,7 @@ def test_numbers_in_keys_are_ordered_as_numbers() -> None:
 
 def test_a_key_of_a_map_is_owned_with_its_contents() -> None:
     node = MapOf(values=Struct(fields={"a": String()}))
-    assert compile_type(node).to_field_set({"k": {"a": "x"}, "e": {}}) == {
-        "f:e": {}, "f:k": {".": {}, "f:a": {}},
-    }  # fmt: skip
+    assert compile_type(node).to_field_set({"k": {"a": "x"}, "e": {}}) == {"f:e": {}, "f:k": {".": {}, "f:a": {}}}
 
 
 @pytest.mark.parametrize(
@@ -67,15 +59,17 @@ def test_a_key_of_a_map_is_owned_with_its_contents() -> None:
         (IntOrString(), [], ".x: expected any scalar, got &{[]}"),
         (PORTS, [None], ".x: element 0: associative list with keys may not have a null element"),
         (
-            ListOf(items=String(), semantics=ListType.SET), [{}],
+            ListOf(items=String(), semantics=ListType.SET),
+            [{}],
             ".x: element 0: associative list without keys has an element that's a map type",
         ),
         (
-            ListOf(items=String(), semantics=ListType.SET), [[]],
+            ListOf(items=String(), semantics=ListType.SET),
+            [[]],
             ".x: element 0: not supported: associative list with lists as elements",
         ),
     ],
-)  # fmt: skip
+)
 def test_a_value_of_another_type_is_reported(node: SchemaNode, value: Any, fault: str) -> None:
     assert faults_of(node, value) == [fault]
 
@@ -104,11 +98,16 @@ def test_the_number_of_errors_is_limited() -> None:
 @pytest.mark.parametrize(
     ("one", "other", "expected"),
     [
-        (1, 1.0, True), (1, True, False), ({"a": [1]}, {"a": [1.0]}, True), ({"a": 1}, {"b": 1}, False),
-        ([1], [1, 2], False), ({"a": 1, "b": 2}, {"b": 2, "a": 1}, True), (None, {}, False),
+        (1, 1.0, True),
+        (1, True, False),
+        ({"a": [1]}, {"a": [1.0]}, True),
+        ({"a": 1}, {"b": 1}, False),
+        ([1], [1, 2], False),
+        ({"a": 1, "b": 2}, {"b": 2, "a": 1}, True),
+        (None, {}, False),
         ("1", 1, False),
     ],
-)  # fmt: skip
+)
 def test_equality_is_that_of_json(one: Any, other: Any, expected: bool) -> None:
     assert same(one, other) is expected
 

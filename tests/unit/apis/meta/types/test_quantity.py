@@ -1,13 +1,6 @@
 import pytest
 
-from apis.meta.types.quantity import (
-    MAX_LENGTH,
-    Quantity,
-    canonical_quantity,
-    coerce,
-    nanos_of,
-    text_of,
-)
+from apis.meta.types.quantity import MAX_LENGTH, Quantity, canonical_quantity, coerce, nanos_of, text_of
 from tests.helpers.pace import times_longer
 
 
@@ -39,8 +32,7 @@ def test_canonical_text_is_exact_without_limits_of_int64(text: str, expected: st
 
 
 @pytest.mark.parametrize(
-    "text",
-    ["", " ", "k", "Ki", "1e", "1e1e1", "1KiB", "one", "1\n", "\u0661", "1e1.5", "0x1", "1 Gi"],
+    "text", ["", " ", "k", "Ki", "1e", "1e1e1", "1KiB", "one", "1\n", "\u0661", "1e1.5", "0x1", "1 Gi"]
 )
 def test_an_invalid_quantity_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="quantit"):
@@ -50,10 +42,15 @@ def test_an_invalid_quantity_is_refused(text: str) -> None:
 @pytest.mark.parametrize(
     "text",
     [
-        "1e999999999", "1e-999999999", "1E301", "9" * 10_000, f"0.{'1' * 10_000}", "1e" + "9" * 10_000,
+        "1e999999999",
+        "1e-999999999",
+        "1E301",
+        "9" * 10_000,
+        f"0.{'1' * 10_000}",
+        "1e" + "9" * 10_000,
         "1" * (MAX_LENGTH + 1),
     ],
-)  # fmt: skip
+)
 def test_absurd_input_is_refused_at_once(text: str) -> None:
     def refused() -> None:
         with pytest.raises(ValueError, match="quantit"):

@@ -45,9 +45,7 @@ def test_every_input_is_accepted_or_refused_alike(vectors: Vectors) -> None:
             assert str(refusal.value) == row["error"], row
 
 
-def test_every_accepted_input_has_the_same_value_format_and_canonical_text(
-    vectors: Vectors,
-) -> None:
+def test_every_accepted_input_has_the_same_value_format_and_canonical_text(vectors: Vectors) -> None:
     excluded = {"saturated": 0, "kept input": 0, "lost suffix": 0}
     compared = 0
     for row in vectors["quantities"]:

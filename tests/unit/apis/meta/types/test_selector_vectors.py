@@ -20,10 +20,7 @@ def fields(text: str) -> FieldSelector:
 
 @pytest.mark.parametrize(
     ("rows", "sets", "parse"),
-    [
-        ("labelSelectors", "labelSets", LabelSelector.parse),
-        ("fieldSelectors", "fieldSets", fields),
-    ],
+    [("labelSelectors", "labelSets", LabelSelector.parse), ("fieldSelectors", "fieldSets", fields)],
 )
 def test_every_vector(rows: str, sets: str, parse: Callable[[str], Selector]) -> None:
     vectors: dict[str, Any] = load_vectors()

@@ -31,10 +31,15 @@ def test_all_faults_of_a_requirement_are_reported() -> None:
 @pytest.mark.parametrize(
     ("selector", "value", "expected"),
     [
-        ("n>5", "6", True), ("n>5", "5", False), ("n<5", "-7", True), ("n<5", "x", False),
-        ("n>5", "99999999999999999999", False), ("n>5", "+6", True), ("n>5", "", False),
+        ("n>5", "6", True),
+        ("n>5", "5", False),
+        ("n<5", "-7", True),
+        ("n<5", "x", False),
+        ("n>5", "99999999999999999999", False),
+        ("n>5", "+6", True),
+        ("n>5", "", False),
     ],
-)  # fmt: skip
+)
 def test_comparisons_are_of_64_bit_integers(selector: str, value: str, expected: bool) -> None:
     assert LabelSelector.parse(selector).matches({"n": value}) is expected
 

@@ -10,11 +10,7 @@ from admission.policy.registration.configuration_source import POLICIES, ParamKi
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
 from apis.meta.errors import StatusError
-from quotaapi.apiserver.admission_sources.manifest_folder import (
-    FolderContent,
-    ManifestFolder,
-    ManifestSource,
-)
+from quotaapi.apiserver.admission_sources.manifest_folder import FolderContent, ManifestFolder, ManifestSource
 from quotaapi.apiserver.admission_sources.manifests import CONFIG_MAP
 from tests.helpers.facts import mentions
 from tests.helpers.objects.admission_configurations import a_config_map, a_policy, an_object

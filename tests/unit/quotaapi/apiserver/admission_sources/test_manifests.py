@@ -7,19 +7,10 @@ from typing import Any
 import pytest
 import yaml
 
-from admission.policy.registration.configuration_source import (
-    API_VERSION,
-    MUTATING_WEBHOOKS,
-    ParamKind,
-)
+from admission.policy.registration.configuration_source import API_VERSION, MUTATING_WEBHOOKS, ParamKind
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta.encoding import codec
-from quotaapi.apiserver.admission_sources.manifests import (
-    CONFIG_MAP,
-    ManifestError,
-    Manifests,
-    parse_manifests,
-)
+from quotaapi.apiserver.admission_sources.manifests import CONFIG_MAP, ManifestError, Manifests, parse_manifests
 from tests.helpers.facts import mentions
 from tests.helpers.objects.admission_configurations import (
     a_config_map,
@@ -116,22 +107,13 @@ def test_a_wrong_value_causes_no_other_exception(wrong) -> None:
         (a_policy_binding("polcy"), ["spec.policyName", "polcy"]),
         (a_policy_binding(validationActions=["Deny", "Warn"]), ["spec.validationActions: Invalid"]),
         (a_policy_binding(paramRef=DENY), ["spec.paramRef: Required", "name", "selector"]),
-        (
-            a_policy_binding(paramRef={"selector": NO_VALUES, **DENY}),
-            ["spec.paramRef.selector: Invalid", "values"],
-        ),
-        (
-            a_webhook_configuration(objectSelector=NO_VALUES),
-            ["webhooks[0].objectSelector: Invalid", "values"],
-        ),
+        (a_policy_binding(paramRef={"selector": NO_VALUES, **DENY}), ["spec.paramRef.selector: Invalid", "values"]),
+        (a_webhook_configuration(objectSelector=NO_VALUES), ["webhooks[0].objectSelector: Invalid", "values"]),
         (
             a_webhook_configuration(admissionReviewVersions=["1"]),
             ["webhooks[0].admissionReviewVersions: Invalid", "v1"],
         ),
-        (
-            a_webhook_configuration(clientConfig={}),
-            ["webhooks[0].clientConfig: Required", "url", "service"],
-        ),
+        (a_webhook_configuration(clientConfig={}), ["webhooks[0].clientConfig: Required", "url", "service"]),
         (a_webhook_configuration(clientConfig={"url": "http://a"}), ["https://host"]),
         (a_webhook_configuration(clientConfig={"url": "https://a:b"}), ["https://host"]),
         (a_webhook_configuration(clientConfig={"caBundle": "-----BEGIN"}), ["base64"]),
@@ -162,14 +144,8 @@ def test_a_forgotten_document_separator_is_refused() -> None:
         ([a_policy()], ["policy", "no binding"]),
         ([a_policy(paramKind=LIMIT), a_policy_binding()], ["spec.paramKind"]),
         ([a_webhook_configuration(rules=[])], ["webhooks[0]", "no rules"]),
-        (
-            [a_webhook_configuration(rules=[a_rule(resources=["quotas", "shot"])])],
-            ["webhooks[0].rules[0]", "shot"],
-        ),
-        (
-            [a_webhook_configuration(rules=[a_rule(apiVersions=["v1"])])],
-            ["webhooks[0].rules[0]", "apiVersions"],
-        ),
+        ([a_webhook_configuration(rules=[a_rule(resources=["quotas", "shot"])])], ["webhooks[0].rules[0]", "shot"]),
+        ([a_webhook_configuration(rules=[a_rule(apiVersions=["v1"])])], ["webhooks[0].rules[0]", "apiVersions"]),
     ],
 )
 def test_what_has_no_effect_is_a_warning(objects, facts) -> None:

@@ -18,12 +18,7 @@ async def test_a_request_without_credentials_is_anonymous() -> None:
 
 
 @pytest.mark.parametrize(
-    "peer",
-    [
-        PeerIdentity(untrusted=True),
-        PeerIdentity(proxy=("other", ())),
-        PeerIdentity(client=("", ())),
-    ],
+    "peer", [PeerIdentity(untrusted=True), PeerIdentity(proxy=("other", ())), PeerIdentity(client=("", ()))]
 )
 async def test_a_certificate_that_authenticates_nobody_is_a_401(peer: PeerIdentity) -> None:
     with pytest.raises(StatusError) as refused:

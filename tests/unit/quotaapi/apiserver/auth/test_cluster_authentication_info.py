@@ -24,19 +24,15 @@ def test_the_configmap_has_authorities_allowed_names_and_headers(tmp_path) -> No
     )
 
     assert trust.headers == RequestHeaders(
-        frozenset({"a", "b"}), ("X-Remote-User",), ("X-Remote-Uid",), ("X-Remote-Group",),
-        ("X-Remote-Extra-",),
-    )  # fmt: skip
+        frozenset({"a", "b"}), ("X-Remote-User",), ("X-Remote-Uid",), ("X-Remote-Group",), ("X-Remote-Extra-",)
+    )
     assert trust.proxy.pem == pem.encode()
     assert (bool(trust.client.der), wrong) == (True, "")
 
 
 def test_without_a_requestheader_ca_headers_are_ignored(tmp_path) -> None:
     trust, wrong = parse(
-        {
-            "client-ca-file": Authority(tmp_path, "users").pem,
-            "requestheader-username-headers": '["X-Remote-User"]',
-        },
+        {"client-ca-file": Authority(tmp_path, "users").pem, "requestheader-username-headers": '["X-Remote-User"]'},
         NO_AUTHORITIES,
     )
 

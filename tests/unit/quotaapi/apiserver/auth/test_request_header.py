@@ -45,9 +45,8 @@ async def test_the_first_configured_name_with_a_value_counts() -> None:
 
 async def test_groups_of_all_header_names_are_combined_in_order() -> None:
     user = await user_of(
-        [("X-Remote-User", "a"), ("X-Group", "three"), ("X-Remote-Group", "one"),
-         ("x-remote-group", "two")]
-    )  # fmt: skip
+        [("X-Remote-User", "a"), ("X-Group", "three"), ("X-Remote-Group", "one"), ("x-remote-group", "two")]
+    )
 
     assert user is not None
     assert user.groups == ("one", "two", "three", "system:authenticated")
@@ -79,12 +78,7 @@ async def test_extra_keys_are_lowered_and_unescaped(name, key) -> None:
 
 @pytest.mark.parametrize(
     ("proxy", "names"),
-    [
-        (None, NAMES),
-        (("somebody", ()), NAMES),
-        (("", ()), NAMES),
-        (("front-proxy-client", ()), None),
-    ],
+    [(None, NAMES), (("somebody", ()), NAMES), (("", ()), NAMES), (("front-proxy-client", ()), None)],
 )
 async def test_headers_are_ignored_without_an_allowed_proxy_certificate(proxy, names) -> None:
     assert await user_of([("X-Remote-User", "root")], proxy, names) is None

@@ -49,9 +49,7 @@ class KubeApi(MonitoredKubeApi):
 
 
 @pytest.mark.parametrize("code", [201, 403, 404, 500])
-async def test_a_review_without_an_answer_is_a_503_and_only_an_outage_extends_decisions(
-    code,
-) -> None:
+async def test_a_review_without_an_answer_is_a_503_and_only_an_outage_extends_decisions(code) -> None:
     with pytest.raises(StatusError) as raised:
         await KubeApi(code=code).review("/reviews", {"spec": {}})
 

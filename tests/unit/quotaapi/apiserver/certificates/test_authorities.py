@@ -7,11 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from quotaapi.apiserver.certificates.authorities import (
-    Authorities,
-    ServerCertificate,
-    UntrustedCertificate,
-)
+from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate, UntrustedCertificate
 from tests.helpers.network.openssl import openssl, sign_as_version_1
 
 AUTHORITY = "basicConstraints=critical,CA:TRUE"
@@ -35,8 +31,9 @@ class Pki:
         """Creates a certificate and returns its name. Without an issuer, the certificate is self-signed."""
         request = self._directory / f"{name}.csr"
         certificate = self._directory / f"{name}.crt"
-        self._run("req", "-new", "-newkey", *key, "-nodes",
-                  "-keyout", f"{name}.key", "-out", request, "-subj", f"/CN={name}")  # fmt: skip
+        self._run(
+            "req", "-new", "-newkey", *key, "-nodes", "-keyout", f"{name}.key", "-out", request, "-subj", f"/CN={name}"
+        )
         arguments = ["-days", "2", f"-{digest}"]
         if issuer:
             arguments += ["-CA", f"{issuer}.crt", "-CAkey", f"{issuer}.key"]
@@ -74,13 +71,7 @@ def now() -> datetime:
 
 
 @pytest.mark.parametrize(
-    "extensions",
-    [
-        [],
-        ["subjectKeyIdentifier=hash"],
-        ["extendedKeyUsage=clientAuth"],
-        ["keyUsage=digitalSignature"],
-    ],
+    "extensions", [[], ["subjectKeyIdentifier=hash"], ["extendedKeyUsage=clientAuth"], ["keyUsage=digitalSignature"]]
 )
 def test_certificates_of_versions_1_and_3_are_accepted(pki: Pki, now: datetime, extensions) -> None:
     pki.issue("user", "root", extensions)
@@ -170,10 +161,7 @@ def test_a_signature_over_sha_1_is_rejected(pki: Pki, now: datetime) -> None:
         pki.verify("root", "user", now=now)
 
 
-@pytest.mark.parametrize(
-    "extensions",
-    [["extendedKeyUsage=serverAuth"], ["1.2.3.4=critical,DER:0500"]],
-)
+@pytest.mark.parametrize("extensions", [["extendedKeyUsage=serverAuth"], ["1.2.3.4=critical,DER:0500"]])
 def test_below_a_ca_of_version_1_only_client_certificates_are_accepted(pki: Pki, now: datetime, extensions) -> None:
     pki.issue("old-root")
     pki.issue("user", "old-root", extensions)

@@ -7,10 +7,7 @@ from pathlib import Path
 import pytest
 
 from quotaapi.apiserver.certificates.authorities import Authorities
-from quotaapi.apiserver.certificates.dynamic_certificates import (
-    DynamicClientCA,
-    DynamicServingCertificate,
-)
+from quotaapi.apiserver.certificates.dynamic_certificates import DynamicClientCA, DynamicServingCertificate
 from quotaapi.apiserver.composition.secure_serving import SecureServing
 from tests.helpers.network.handshake import connect
 from tests.helpers.network.pki import Authority, Pair

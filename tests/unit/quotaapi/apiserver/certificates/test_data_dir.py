@@ -12,10 +12,7 @@ from apis.meta.encoding import codec
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, ensure_certificates
-from quotaapi.apiserver.certificates.dynamic_certificates import (
-    DynamicClientCA,
-    DynamicServingCertificate,
-)
+from quotaapi.apiserver.certificates.dynamic_certificates import DynamicClientCA, DynamicServingCertificate
 from quotaapi.https.serving_context import server_context
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
@@ -34,9 +31,7 @@ def test_the_first_start_creates_all_files_readable_only_by_the_owner(tmp_path) 
 
     ensure(directory)
 
-    assert sorted(contents(directory)) == [
-        "admin.crt", "admin.key", "ca.crt", "ca.key", "server.crt", "server.key",
-    ]  # fmt: skip
+    assert sorted(contents(directory)) == ["admin.crt", "admin.key", "ca.crt", "ca.key", "server.crt", "server.key"]
     assert stat.S_IMODE(directory.stat().st_mode) == 0o700
     assert {stat.S_IMODE(path.stat().st_mode) for path in directory.iterdir()} == {0o600}
 

@@ -21,11 +21,7 @@ class Etcd:
         self.serving = self.authority.server("server")
         self.replace("first")
         self.certificate = DynamicEtcdCertificate(
-            Config(
-                etcd_cafile=self.authority.path,
-                etcd_certfile=self.files.cert,
-                etcd_keyfile=self.files.key,
-            )
+            Config(etcd_cafile=self.authority.path, etcd_certfile=self.files.cert, etcd_keyfile=self.files.key)
         )
 
     def replace(self, name: str, *, key: bool = True) -> None:

@@ -54,8 +54,7 @@ def test_orphan_dependents_is_the_old_name_of_two_policies() -> None:
 
 
 @pytest.mark.parametrize(
-    "body",
-    [None, {}, {"kind": None}, {"kind": "", "apiVersion": "v1"}, {"gracePeriodSeconds": None}],
+    "body", [None, {}, {"kind": None}, {"kind": "", "apiVersion": "v1"}, {"gracePeriodSeconds": None}]
 )
 def test_null_and_empty_options_count_as_absent(body) -> None:
     assert delete_options("", body) == DeleteOptions()

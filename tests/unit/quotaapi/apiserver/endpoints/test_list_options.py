@@ -18,9 +18,7 @@ def refusal_of(call, text: str) -> StatusError:
 def test_a_list_without_parameters_is_consistent_and_complete() -> None:
     query = list_query(QUOTA, "")
 
-    assert (query.resource_version, query.limit, query.labels.empty, query.fields.empty) == (
-        None, 0, True, True,
-    )  # fmt: skip
+    assert (query.resource_version, query.limit, query.labels.empty, query.fields.empty) == (None, 0, True, True)
 
 
 def test_a_list_takes_selectors_limit_and_version() -> None:
@@ -70,10 +68,7 @@ def test_cluster_scoped_kinds_have_no_namespace_selector(read) -> None:
     with pytest.raises(StatusError) as caught:
         read(CLOUD_PROFILE, "fieldSelector=metadata.namespace%3Dx")
 
-    assert (caught.value.code, caught.value.message) == (
-        400,
-        "field label not supported: metadata.namespace",
-    )
+    assert (caught.value.code, caught.value.message) == (400, "field label not supported: metadata.namespace")
     read(QUOTA, "fieldSelector=metadata.namespace%3Dx")
 
 

@@ -31,10 +31,7 @@ PLAIN = Representation()
         ("application/json;q=0.5, application/yaml", Representation(YAML)),
         (f"application/json;as=Table;{META},application/json", Representation(JSON, Shape.TABLE)),
         ("application/json;as=Table;g=meta.k8s.io;v=v9,application/json", PLAIN),
-        (
-            "application/json;as=Table;g=meta.k8s.io;v=v1beta1",
-            Representation(JSON, Shape.TABLE, "v1beta1"),
-        ),
+        ("application/json;as=Table;g=meta.k8s.io;v=v1beta1", Representation(JSON, Shape.TABLE, "v1beta1")),
         (
             f"application/vnd.kubernetes.protobuf;as=PartialObjectMetadataList;{META},"
             f"application/json;as=PartialObjectMetadataList;{META},application/json",
@@ -76,12 +73,7 @@ def test_a_watch_in_yaml_alone_is_not_acceptable() -> None:
 
 @pytest.mark.parametrize(
     ("header", "expected"),
-    [
-        ("", JSON),
-        (";charset=utf-8", JSON),
-        ("application/json; charset=utf-8", JSON),
-        ("APPLICATION/YAML", YAML),
-    ],
+    [("", JSON), (";charset=utf-8", JSON), ("application/json; charset=utf-8", JSON), ("APPLICATION/YAML", YAML)],
 )
 def test_a_body_without_a_content_type_is_json(header, expected) -> None:
     assert body_type(header, MEDIA_TYPES) == expected

@@ -33,10 +33,7 @@ def test_a_write_takes_dry_run_manager_and_field_validation() -> None:
             'fieldValidation: Unsupported value: "Bogus": supported values: "", "Ignore", "Strict", "Warn"',
         ),
         (f"fieldManager={'x' * 129}", "fieldManager: Too long: may not be more than 128 bytes"),
-        (
-            "fieldManager=a%07b",
-            'fieldManager: Invalid value: "a\\ab": invalid character U+0007 (at position 1)',
-        ),
+        ("fieldManager=a%07b", 'fieldManager: Invalid value: "a\\ab": invalid character U+0007 (at position 1)'),
         ("force=true", "force: Forbidden: may not be specified for non-apply patch"),
     ],
 )

@@ -36,13 +36,7 @@ async def test_parts_are_written_in_order_in_full_pieces(sizes: list[int]) -> No
 
 @pytest.mark.parametrize(
     ("header", "accepted"),
-    [
-        ("gzip", True),
-        ("deflate, GZIP;q=0.5", True),
-        ("gzip;q=0", False),
-        ("", False),
-        ("br", False),
-    ],
+    [("gzip", True), ("deflate, GZIP;q=0.5", True), ("gzip;q=0", False), ("", False), ("br", False)],
 )
 def test_gzip_is_used_if_accepted(header: str, accepted: bool) -> None:
     assert accepts_gzip(header) is accepted
@@ -51,13 +45,7 @@ def test_gzip_is_used_if_accepted(header: str, accepted: bool) -> None:
 def an_exchange(method: str, write: Callable[..., object]) -> Exchange:
     request = make_mocked_request(method, PATH)
     request.writer.write = write  # type: ignore[method-assign,assignment]
-    return Exchange(
-        request,
-        request_info.parse(method, PATH, GARDEN_V1BETA1),
-        "id",
-        datetime.now,
-        ThreadOffload(),
-    )
+    return Exchange(request, request_info.parse(method, PATH, GARDEN_V1BETA1), "id", datetime.now, ThreadOffload())
 
 
 async def test_reads_but_not_writes_are_refused_while_too_many_bytes_are_unsent() -> None:

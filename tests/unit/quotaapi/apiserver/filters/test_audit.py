@@ -40,11 +40,7 @@ class Log(AuditLog):
 def exchange() -> Exchange:
     offload = ThreadOffload()
     return Exchange(
-        make_mocked_request("POST", "/"),
-        request_info.parse("POST", "/", GARDEN_V1BETA1),
-        "id",
-        lambda: NOW,
-        offload,
+        make_mocked_request("POST", "/"), request_info.parse("POST", "/", GARDEN_V1BETA1), "id", lambda: NOW, offload
     )
 
 

@@ -66,12 +66,7 @@ async def test_a_slow_request_is_logged_with_the_duration_of_each_step(caplog) -
 
 @pytest.mark.parametrize(
     ("method", "options", "lines"),
-    [
-        ("POST", {}, 0),
-        ("POST", {"writes": True}, 1),
-        ("GET", {"writes": True}, 0),
-        ("GET", {"every": True}, 1),
-    ],
+    [("POST", {}, 0), ("POST", {"writes": True}, 1), ("GET", {"writes": True}, 0), ("GET", {"every": True}, 1)],
 )
 async def test_a_fast_request_is_logged_if_that_is_wanted(caplog, method, options, lines) -> None:
     records = await logged(caplog, method, 0.001, **options)

@@ -46,28 +46,12 @@ async def send(metrics: RequestMetrics, exchange: Exchange, *, status: int = 200
     [
         ("GET", f"{QUOTAS}/a", ("GET", "", *GROUP, "quotas", "", "resource", "apiserver")),
         ("GET", QUOTAS, ("LIST", "", *GROUP, "quotas", "", "namespace", "apiserver")),
-        (
-            "GET",
-            "/apis/garden.sapcloud.io/v1beta1/quotas",
-            ("LIST", "", *GROUP, "quotas", "", "cluster", "apiserver"),
-        ),
+        ("GET", "/apis/garden.sapcloud.io/v1beta1/quotas", ("LIST", "", *GROUP, "quotas", "", "cluster", "apiserver")),
         ("GET", f"{QUOTAS}?watch=1", ("WATCH", "", *GROUP, "quotas", "", "namespace", "apiserver")),
         ("POST", QUOTAS, ("POST", "", *GROUP, "quotas", "", "resource", "apiserver")),
-        (
-            "POST",
-            f"{QUOTAS}?dryRun=All",
-            ("POST", "All", *GROUP, "quotas", "", "resource", "apiserver"),
-        ),
-        (
-            "DELETE",
-            f"{QUOTAS}?dryRun=Bad",
-            ("DELETE", "invalid", *GROUP, "quotas", "", "namespace", "apiserver"),
-        ),
-        (
-            "PUT",
-            f"{QUOTAS}/a/status",
-            ("PUT", "", *GROUP, "quotas", "status", "resource", "apiserver"),
-        ),
+        ("POST", f"{QUOTAS}?dryRun=All", ("POST", "All", *GROUP, "quotas", "", "resource", "apiserver")),
+        ("DELETE", f"{QUOTAS}?dryRun=Bad", ("DELETE", "invalid", *GROUP, "quotas", "", "namespace", "apiserver")),
+        ("PUT", f"{QUOTAS}/a/status", ("PUT", "", *GROUP, "quotas", "status", "resource", "apiserver")),
         ("GET", "/metrics", ("GET", "", "", "", "", "/metrics", "", "")),
         ("BREW", f"{QUOTAS}/a/made-up", ("other", "", "", "", "", "", "", "")),
         ("GET", "/made-up", ("GET", "", "", "", "", "", "", "")),

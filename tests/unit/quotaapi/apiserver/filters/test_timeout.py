@@ -44,9 +44,7 @@ async def test_each_request_ends_at_its_own_deadline(apart: float, monkeypatch: 
     assert second.result() == 504
 
 
-async def test_a_request_that_has_ended_leaves_the_deadline_of_another(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+async def test_a_request_that_has_ended_leaves_the_deadline_of_another(monkeypatch: pytest.MonkeyPatch) -> None:
     clock = Clock.of_event_loop(monkeypatch)
     handler = with_timeout(slow, 10)
     requests = asyncio.gather(status(handler), status(handler, "quick"))

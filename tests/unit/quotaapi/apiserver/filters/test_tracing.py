@@ -25,13 +25,7 @@ PROXY = PeerIdentity(proxy=("front-proxy-client", ()))
 class Recorded:
     """Keeps the last span."""
 
-    def record(
-        self,
-        name: str,
-        trace: Trace,
-        parent: Mapping[str, str],
-        attributes: Mapping[str, str | int],
-    ) -> None:
+    def record(self, name: str, trace: Trace, parent: Mapping[str, str], attributes: Mapping[str, str | int]) -> None:
         self.name = name
         self.parent = parent.get("traceparent")
         self.attributes = attributes
@@ -41,11 +35,7 @@ class Recorded:
 
 
 async def recorded(
-    path: str,
-    *,
-    groups: tuple[str, ...] = (),
-    peer: PeerIdentity = NO_CERTIFICATE,
-    leaves: bool = False,
+    path: str, *, groups: tuple[str, ...] = (), peer: PeerIdentity = NO_CERTIFICATE, leaves: bool = False
 ) -> Recorded:
     offload = ThreadOffload()
     spans = Recorded()
@@ -89,10 +79,7 @@ async def test_only_kube_apiserver_and_administrators_decide(groups, peer, paren
         ("/version", "PUT"),
         ("cloudprofiles", "PUT {}/cloudprofiles"),
         ("cloudprofiles/aws", "PUT {}/cloudprofiles/{{:name}}"),
-        (
-            "namespaces/x/shoots/a/status",
-            "PUT {}/namespaces/{{:namespace}}/shoots/{{:name}}/status",
-        ),
+        ("namespaces/x/shoots/a/status", "PUT {}/namespaces/{{:namespace}}/shoots/{{:name}}/status"),
     ],
 )
 async def test_a_span_is_named_after_the_kind_of_request(path, name) -> None:

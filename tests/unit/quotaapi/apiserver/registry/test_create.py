@@ -43,9 +43,14 @@ async def test_system_metadata_from_the_client_is_ignored() -> None:
     stored = rig.stored("a")
     assert stored is not None
     assert stored["metadata"].keys() == {
-        "name", "namespace", "uid", "creationTimestamp", "generation", "resourceVersion",
+        "name",
+        "namespace",
+        "uid",
+        "creationTimestamp",
+        "generation",
+        "resourceVersion",
         "managedFields",
-    }  # fmt: skip
+    }
     assert (stored["metadata"]["uid"], stored["metadata"]["generation"]) == ("uid-1", 1)
 
 

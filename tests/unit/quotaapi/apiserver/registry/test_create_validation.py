@@ -73,10 +73,7 @@ async def test_a_resource_version_is_a_bad_request() -> None:
     [
         ({"labels": {"a": 1}}, "cannot unmarshal number into Go struct field ObjectMeta.labels"),
         ({"labels": []}, "cannot unmarshal array into Go struct field ObjectMeta.labels"),
-        (
-            {"name": 5},
-            "cannot unmarshal number into Go struct field ObjectMeta.name of type string",
-        ),
+        ({"name": 5}, "cannot unmarshal number into Go struct field ObjectMeta.name of type string"),
         ({"finalizers": "x"}, "cannot unmarshal string into Go struct field ObjectMeta.finalizers"),
         ({"finalizers": [1]}, "cannot unmarshal number into Go struct field ObjectMeta.finalizers"),
         ({"generation": "1"}, "cannot unmarshal string into Go struct field ObjectMeta.generation"),

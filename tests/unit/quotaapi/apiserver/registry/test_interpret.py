@@ -4,21 +4,10 @@ import pytest
 
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.errors import StatusError
-from apis.meta.storage.transaction import (
-    OutcomeUnknown,
-    TooLarge,
-    TransactionConflict,
-    TransactionError,
-    Unavailable,
-)
+from apis.meta.storage.transaction import OutcomeUnknown, TooLarge, TransactionConflict, TransactionError, Unavailable
 from quotaapi.apiserver.registry.interpret import UNREADABLE, LowerError, read_error, write_error
 from quotaapi.apiserver.registry.request_options import DeleteOptions
-from storage.interface import (
-    BadContinueToken,
-    Expired,
-    TooLargeResourceVersion,
-    UnreadableRecord,
-)
+from storage.interface import BadContinueToken, Expired, TooLargeResourceVersion, UnreadableRecord
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.registry_rig import NAMESPACE, USER, Rig, a_query, merging
 from tests.helpers.objects.builders import a_quota

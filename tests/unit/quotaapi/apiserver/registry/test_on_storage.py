@@ -56,8 +56,7 @@ async def test_of_concurrent_creates_with_one_name_one_succeeds() -> None:
         await prepare(served, "5")
 
         outcomes = await asyncio.gather(
-            *(create(served, "shoots", a_shoot(name="a")) for _ in range(10)),
-            return_exceptions=True,
+            *(create(served, "shoots", a_shoot(name="a")) for _ in range(10)), return_exceptions=True
         )
 
         refusals = [error for error in outcomes if error is not None]
@@ -70,8 +69,7 @@ async def test_concurrent_creates_stop_at_the_limit() -> None:
         await prepare(served, "5")
 
         outcomes = await asyncio.gather(
-            *(create(served, "shoots", a_shoot(name=f"s{n}")) for n in range(20)),
-            return_exceptions=True,
+            *(create(served, "shoots", a_shoot(name=f"s{n}")) for n in range(20)), return_exceptions=True
         )
 
         assert sum(outcome is None for outcome in outcomes) == 5

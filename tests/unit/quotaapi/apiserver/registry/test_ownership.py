@@ -12,13 +12,7 @@ from quotaapi.apiserver.registry.request_options import WriteOptions, Written
 from tests.helpers.in_process.registry_rig import NAMESPACE, NOW_TEXT, USER, Rig, merging
 from tests.helpers.objects.builders import a_quota
 
-READY = {
-    "type": "Ready",
-    "status": "True",
-    "reason": "R",
-    "message": "m",
-    "lastTransitionTime": NOW_TEXT,
-}
+READY = {"type": "Ready", "status": "True", "reason": "R", "message": "m", "lastTransitionTime": NOW_TEXT}
 
 
 def shown(written: Written) -> Object:
@@ -111,13 +105,7 @@ async def test_what_another_manager_owns_is_a_conflict() -> None:
 
     assert caught.value.code == 409
     assert caught.value.details == {
-        "causes": [
-            {
-                "reason": "FieldManagerConflict",
-                "message": 'conflict with "alice"',
-                "field": ".spec.metrics.cpu",
-            }
-        ]
+        "causes": [{"reason": "FieldManagerConflict", "message": 'conflict with "alice"', "field": ".spec.metrics.cpu"}]
     }
 
 
@@ -239,12 +227,7 @@ async def test_what_a_kind_preserves_is_owned_field_by_field() -> None:
         "spec": {
             "dns": {"provider": "x"},
             "kubernetes": {"version": "1.32.0"},
-            "cloud": {
-                "profile": "p",
-                "region": "r",
-                "secretBindingRef": {"name": "b"},
-                "local": {},
-            },
+            "cloud": {"profile": "p", "region": "r", "secretBindingRef": {"name": "b"}, "local": {}},
         },
     }
 

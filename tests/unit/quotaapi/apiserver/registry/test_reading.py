@@ -93,11 +93,7 @@ def test_facts_always_tell_name_and_namespace() -> None:
 
     facts = extract(QUOTA)("key", obj)
 
-    assert facts.fields == {
-        "metadata.name": "a",
-        "metadata.namespace": "ns",
-        "spec.scope": "project",
-    }
+    assert facts.fields == {"metadata.name": "a", "metadata.namespace": "ns", "spec.scope": "project"}
     assert facts.indexes.keys() == QUOTA.indexes.keys()
 
 
@@ -143,10 +139,7 @@ async def test_a_foreign_continue_token_is_a_bad_request() -> None:
     with pytest.raises(StatusError) as caught:
         await names(rig, continue_token="garbage")
 
-    assert (caught.value.code, caught.value.message) == (
-        400,
-        "invalid continue token: continue key is not valid",
-    )
+    assert (caught.value.code, caught.value.message) == (400, "invalid continue token: continue key is not valid")
 
 
 async def test_an_object_is_read_as_it_is_stored() -> None:

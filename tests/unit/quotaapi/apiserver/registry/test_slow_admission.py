@@ -73,9 +73,7 @@ async def gated() -> AsyncIterator[Gated]:
         yield gated
 
 
-async def test_a_quota_is_charged_while_its_patch_waits_and_the_patch_is_admitted_once(
-    gated,
-) -> None:
+async def test_a_quota_is_charged_while_its_patch_waits_and_the_patch_is_admitted_once(gated) -> None:
     patch = await gated.held(gated.label(SLOW, "a"))
 
     for name in "ab":
@@ -108,10 +106,7 @@ async def test_a_write_that_is_overtaken_is_admitted_again(gated) -> None:
     gated.opened.set()
     await patch
 
-    assert [sorted(attributes.obj["metadata"]["labels"]) for attributes in gated.seen] == [
-        ["a"],
-        ["a", "b"],
-    ]
+    assert [sorted(attributes.obj["metadata"]["labels"]) for attributes in gated.seen] == [["a"], ["a", "b"]]
     assert (await gated.quota())["metadata"]["labels"] == {"a": "x", "b": "x"}
 
 

@@ -8,13 +8,7 @@ from tests.helpers.in_process.updating import a_rig, causes, shown
 
 READY = {
     "conditions": [
-        {
-            "type": "Ready",
-            "status": "True",
-            "reason": "R",
-            "message": "m",
-            "lastTransitionTime": "2020-01-01T00:00:00Z",
-        }
+        {"type": "Ready", "status": "True", "reason": "R", "message": "m", "lastTransitionTime": "2020-01-01T00:00:00Z"}
     ]
 }
 
@@ -30,11 +24,7 @@ async def test_an_update_of_the_object_keeps_its_status() -> None:
 
 async def test_a_status_write_changes_nothing_but_the_status() -> None:
     rig, obj = await a_rig()
-    change = {
-        "metadata": {"labels": {"x": "y"}},
-        "spec": {"metrics": {"cpu": "99"}},
-        "status": READY,
-    }
+    change = {"metadata": {"labels": {"x": "y"}}, "spec": {"metrics": {"cpu": "99"}}, "status": READY}
 
     new = shown(await rig.patch("a", merging(change), subresource="status"))
 

@@ -38,12 +38,7 @@ def quota(cpu: str = "1", **more: object) -> Object:
 async def test_a_create_returns_the_warnings_of_decoding_kind_and_plugins(dry_run: bool) -> None:
     written = await a_rig().create(quota(extra=1), dry_run=dry_run)
 
-    assert written.warnings == (
-        'unknown field "extra"',
-        "mutating",
-        "cpu None -> 1",
-        "validating",
-    )
+    assert written.warnings == ('unknown field "extra"', "mutating", "cpu None -> 1", "validating")
 
 
 @pytest.mark.parametrize("dry_run", [False, True])

@@ -51,15 +51,7 @@ async def test_seats_are_limited_for_each_tenant_and_for_all() -> None:
 async def test_reserved_seats_only_go_to_tenants_without_a_seat() -> None:
     queue = FairQueue(Limit(9), Limit(4), reserved_seats=2)
 
-    assert await started(await ask(queue, "aaabbcd")) == [
-        True,
-        True,
-        False,
-        True,
-        False,
-        True,
-        False,
-    ]
+    assert await started(await ask(queue, "aaabbcd")) == [True, True, False, True, False, True, False]
 
 
 async def test_the_rate_is_limited_for_each_tenant_and_for_all() -> None:

@@ -82,12 +82,7 @@ async def test_a_service_needs_a_certificate_for_its_name(admit, hooks, monkeypa
     monkeypatch.setattr(socket, "getaddrinfo", lambda _host, *more: resolve("127.0.0.1", *more))
 
     def behind(name: str) -> Any:
-        service = {
-            "namespace": "policy",
-            "name": name,
-            "port": hooks.server_port,
-            "path": f"/{NAME}",
-        }
+        service = {"namespace": "policy", "name": name, "port": hooks.server_port, "path": f"/{NAME}"}
         return hooks.webhook(NAME, allow(), clientConfig={"service": service, "caBundle": hooks.ca_bundle})
 
     await admit(behind("hook"))
@@ -141,11 +136,7 @@ async def test_a_legacy_webhook_is_not_called_and_not_ignored(admit, hooks, fiel
 
 @pytest.mark.parametrize(
     ("path", "value", "code"),
-    [
-        ("/metadata/namespace", "other", 400),
-        ("/spec/cloud/aws/workers/0/autoScalerMax", "many", 422),
-        ("", [], 500),
-    ],
+    [("/metadata/namespace", "other", 400), ("/spec/cloud/aws/workers/0/autoScalerMax", "many", 422), ("", [], 500)],
 )
 async def test_a_patch_must_leave_the_same_shoot(admit, hooks, path, value, code) -> None:
     patch = mutate({"op": "replace", "path": path, "value": value})
@@ -175,17 +166,9 @@ STATUSES = st.dictionaries(st.sampled_from(["code", "reason", "message", "detail
 FIELDS = st.sampled_from(["allowed", "status", "patch", "patchType", "warnings", "auditAnnotations"])
 
 
-@given(
-    st.booleans(),
-    st.dictionaries(FIELDS, VALUES | STATUSES, max_size=2),
-    st.sampled_from(["v1", "v1beta1"]),
-)
+@given(st.booleans(), st.dictionaries(FIELDS, VALUES | STATUSES, max_size=2), st.sampled_from(["v1", "v1beta1"]))
 def test_any_response_is_a_verdict_or_a_failed_call(allowed, fields, version) -> None:
-    sent = {
-        "apiVersion": f"admission.k8s.io/{version}",
-        "kind": "AdmissionReview",
-        "request": {"uid": "u"},
-    }
+    sent = {"apiVersion": f"admission.k8s.io/{version}", "kind": "AdmissionReview", "request": {"uid": "u"}}
     response = {"uid": "u", "allowed": allowed, **fields}
 
     with suppress(CallError):

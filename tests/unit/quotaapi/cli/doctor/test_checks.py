@@ -12,10 +12,7 @@ from apis.meta.values import Object
 from quotaapi.cli.doctor.command import CHECKS
 from quotaapi.cli.doctor.findings import Severity
 from quotaapi.cli.doctor.setting_checks import check_dependencies, check_quotas
-from quotaapi.cli.doctor.state import (
-    ETCD,
-    METER,
-)
+from quotaapi.cli.doctor.state import ETCD, METER
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
 from tests.helpers.objects.builders import a_metered_cluster, a_quota, an_entry
@@ -87,10 +84,7 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ({"api_error": "etcd is down", "meters": []}, ["Unavailable"]),
         ({"namespaces": {"vision": LABEL}}, ["NamespaceDeleted"]),
         ({"webhook_configuration": None}, ["NoWebhook"]),
-        (
-            {"webhook_configuration": {"metadata": {"annotations": {EMERGENCY_ANNOTATION: "true"}}}},
-            ["EmergencySwitch"],
-        ),
+        ({"webhook_configuration": {"metadata": {"annotations": {EMERGENCY_ANNOTATION: "true"}}}}, ["EmergencySwitch"]),
         (scaled(METER, 0), ["ScaledDown"]),
         (with_pods(pod(METER, 1, CRASHED)), ["PodCrashing"]),
         (FAILED_ONCE | {"jobs": [job(BACKUP, "Running")]}, ["JobRetrying"]),
@@ -100,10 +94,7 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         ({"jobs": [job(BACKUP, "Failed"), job(BACKUP, "Complete", day=2)]}, []),
         ({"jobs": [job(BACKUP, "Complete"), job(BACKUP, "Failed", day=2)]}, ["JobFailed"]),
         ({"jobs": [job(BACKUP, "Failed"), job(VERIFY, "Complete", day=2)]}, ["JobFailed"]),
-        (
-            {"jobs": [job(VERIFY, "Failed", "PodFailurePolicy"), job(VERIFY, "Complete", day=2)]},
-            ["VerificationFailed"],
-        ),
+        ({"jobs": [job(VERIFY, "Failed", "PodFailurePolicy"), job(VERIFY, "Complete", day=2)]}, ["VerificationFailed"]),
         ({"meters": []}, ["NoMeters"]),
         ({"meters": [PRICED | status("Ready", "False")]}, ["MeterNotReady"]),
         (unready_meter(EARLIER_WRITES), ["MeterTakingEffect"]),
@@ -119,29 +110,15 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
             ({"network_policies": {**SOUND.network_policies, name: {"spec": {"ingress": [{}]}}}}, ["OpenToAll"])
             for name in ("quotaapi", "quotaapi-meter")
         ),
-        (
-            {"workloads": using_etcd("https://etcd-0.etcd.vision.svc.cluster.local:2379")},
-            CIRCULAR,
-        ),
-        (
-            {"workloads": using_etcd("https://10.0.0.1:2379,https://etcd.vision:2379")},
-            CIRCULAR,
-        ),
+        ({"workloads": using_etcd("https://etcd-0.etcd.vision.svc.cluster.local:2379")}, CIRCULAR),
+        ({"workloads": using_etcd("https://10.0.0.1:2379,https://etcd.vision:2379")}, CIRCULAR),
         ({"other_webhooks": [webhook("vision")]}, CIRCULAR),
         ({"other_webhooks": [webhook("vision", group="*", **METERED)]}, CIRCULAR),
         ({"other_webhooks": [webhook("vision", **METERED)]}, []),
         ({"other_webhooks": [webhook("vision", "Ignore"), webhook("vision", group="apps")]}, []),
         ({"daemon_sets": [CRITICAL]}, ["CriticalDaemonSet"]),
         ({"daemon_sets": [CRITICAL], "other_webhooks": [webhook("vision")]}, CIRCULAR),
-        (
-            {
-                "daemon_sets": [
-                    workload("vision"),
-                    workload("kube-system", priorityClassName="system-node-critical"),
-                ]
-            },
-            [],
-        ),
+        ({"daemon_sets": [workload("vision"), workload("kube-system", priorityClassName="system-node-critical")]}, []),
         (clients(ipBlock={"cidr": "0.0.0.0/0"}), ["OpenToAll"]),
         (clients(ipBlock={"cidr": "::/0"}), ["OpenToAll"]),
         (clients(ipBlock={"cidr": "10.0.0.0/8"}), ["OpenToAll"]),
@@ -163,10 +140,7 @@ CRITICAL = workload("vision", priorityClassName="system-node-critical")
         (deletion_policy("Audit"), ["PolicyWithoutEffect"]),
         ({"policies": set()}, ["PolicyWithoutEffect"]),
         ({"policy_bindings": {}}, ["NoDeletionPolicy"]),
-        (
-            deletion_policy(resources={"namespaceSelector": {"matchLabels": {"a": "b"}}}),
-            ["NotCoveredByPolicy"],
-        ),
+        (deletion_policy(resources={"namespaceSelector": {"matchLabels": {"a": "b"}}}), ["NotCoveredByPolicy"]),
         ({"quotas": [a_quota() | status("Enforced", "False")]}, ["NotEnforced"]),
         ({"quotas": [a_quota() | status("Enforced", "Unknown")]}, ["NotEnforced"]),
         ({"quotas": [a_quota() | status("Enforced", "False", NO_LIMITS)]}, []),

@@ -7,14 +7,7 @@ import pytest
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, NO_HEARTBEAT
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import Severity
-from quotaapi.cli.doctor.state import (
-    ETCD,
-    ETCD_CHECK,
-    METER,
-    SERVERS,
-    SPACE_CHECK,
-    STORE_CHECK,
-)
+from quotaapi.cli.doctor.state import ETCD, ETCD_CHECK, METER, SERVERS, SPACE_CHECK, STORE_CHECK
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_meter
@@ -45,28 +38,16 @@ SWITCH_ON: Object = {
 
 OUTAGES: dict[str, tuple[Object, list[str]]] = {
     "etcd stopped": (scaled(ETCD, 0) | NO_API, ["etcd is down", "--replicas=3"]),
-    "no quorum": (
-        with_pods(pod(ETCD, 0, {}), pod(ETCD, 1, CRASHED)) | NO_API,
-        ["etcd is down", "last words"],
-    ),
-    "etcd unreachable": (
-        {"health": {ETCD_CHECK: False, STORE_CHECK: False}} | NO_API,
-        ["reach etcd"],
-    ),
+    "no quorum": (with_pods(pod(ETCD, 0, {}), pod(ETCD, 1, CRASHED)) | NO_API, ["etcd is down", "last words"]),
+    "etcd unreachable": ({"health": {ETCD_CHECK: False, STORE_CHECK: False}} | NO_API, ["reach etcd"]),
     "etcd full": ({"health": {SPACE_CHECK: False}}, ["full"]),
     "lost data": (
         with_pods(pod(SERVERS, 0, {})) | {"health": {STORE_CHECK: False}} | NO_API,
         ["4711", "docs/tasks/backup.md"],
     ),
-    "no certificate": (
-        with_pods(pod(SERVERS, 0, {})) | {"secrets": set()} | NO_API,
-        ["cronjob/quotaapi-register"],
-    ),
+    "no certificate": (with_pods(pod(SERVERS, 0, {})) | {"secrets": set()} | NO_API, ["cronjob/quotaapi-register"]),
     "meter stopped": (scaled(METER, 0), ["meter is down", "scale deploy/quotaapi-meter"]),
-    "meter without image": (
-        with_pods(pod(METER, 0, {"waiting": {"reason": "ErrImagePull"}})),
-        ["quotaapi:typo"],
-    ),
+    "meter without image": (with_pods(pod(METER, 0, {"waiting": {"reason": "ErrImagePull"}})), ["quotaapi:typo"]),
     "meter silent": (unready_meter(NO_HEARTBEAT), ["heartbeat", "rollout restart"]),
 }
 
@@ -83,12 +64,7 @@ def test_an_outage_has_one_cause_and_the_switch_stays_on_until_it_is_over(outage
     assert (switch.reason, switch.commands) == ("EmergencySwitch", ())
 
 
-NOT_INSTALLED: Object = NO_API | {
-    "api_service": None,
-    "webhook_configuration": None,
-    "store_id": "",
-    "health": {},
-}
+NOT_INSTALLED: Object = NO_API | {"api_service": None, "webhook_configuration": None, "store_id": "", "health": {}}
 UNBOUND = with_pods(*(pod(ETCD, number, {}) for number in range(3))) | {
     "volume_claims": claims("Pending", *VOLUMES) | claims("Bound", "snapshots")
 }

@@ -3,12 +3,7 @@
 import pytest
 
 from admission.quota.model.selection import Selection
-from apis.garden.storage_keys import (
-    binding_ledger_key,
-    namespace_ledger_key,
-    object_key,
-    quota_references_key,
-)
+from apis.garden.storage_keys import binding_ledger_key, namespace_ledger_key, object_key, quota_references_key
 from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.values import Object
 from quotaapi.cli.verify.stored_objects import Change, LedgerViolation
@@ -39,11 +34,7 @@ def at(revision: int, *, limit: int, used: int, machines: int = 0, more: int = 0
     quota = a_quota(name="quota", metrics=hard) | {"status": status}
     spec = {"quotaRef": {"namespace": "garden-trial", "name": "quota"}, "scope": "secret"}
     usage = an_object(
-        "QuotaUsage",
-        name="garden-trial.quota",
-        namespace="garden-dev",
-        spec=spec,
-        status={"used": charge},
+        "QuotaUsage", name="garden-trial.quota", namespace="garden-dev", spec=spec, status={"used": charge}
     )
     namespace = namespace_ledger_key("garden-dev")
     return [
@@ -70,12 +61,7 @@ def at(revision: int, *, limit: int, used: int, machines: int = 0, more: int = 0
             )
             for name, cpus in shoots
         ),
-        stored(
-            revision,
-            object_key("quotausages", "garden-dev", "garden-trial.quota"),
-            usage,
-            charge=charge,
-        ),
+        stored(revision, object_key("quotausages", "garden-dev", "garden-trial.quota"), usage, charge=charge),
     ]
 
 

@@ -64,10 +64,7 @@ def corrections(simulator: QuotaSimulator) -> Iterator[str]:
     simulator.put(a_correction("second", simulator.now.date(), "-3"))
     yield "correct today"
     for_month = a_correction("month", FIRST_DAY, "-20")
-    for_month["spec"] |= {
-        "date": "2026-01",
-        "quotas": [{"namespace": "garden-trial", "name": "shared"}],
-    }
+    for_month["spec"] |= {"date": "2026-01", "quotas": [{"namespace": "garden-trial", "name": "shared"}]}
     simulator.put(for_month)
     yield "correct a month"
     simulator.put(an_object("Correction", name="undo", spec={"undoes": "month", "reason": "x"}))
@@ -220,17 +217,9 @@ def test_a_divided_and_rounded_refund_and_a_charge_for_a_gap_are_accepted() -> N
 
 
 RUNNING_SUMS = [
-    (
-        "write",
-        header(USAGE, "spending", "before", "cpu", "Month", value=one_more()),
-        "cpu spent in the month",
-    ),
+    ("write", header(USAGE, "spending", "before", "cpu", "Month", value=one_more()), "cpu spent in the month"),
     ("write", header(TOTAL, "spending", "total", "cpu", value=one_more()), "cpu spent in total"),
-    (
-        "write",
-        header(TOTAL, "spending", "before", "cpu", "Week", value=one_more()),
-        "cpu spent in the week",
-    ),
+    ("write", header(TOTAL, "spending", "before", "cpu", "Week", value=one_more()), "cpu spent in the week"),
     ("write", header(USAGE, "spending", value=None), "spending"),
     ("write", header(USAGE, "spending", "uid", value="another"), "spending"),
     ("write", header(TOTAL, "spending", "at", value=0), "time of spending"),
@@ -253,7 +242,7 @@ BOOKS = [
     ("move", header(LEDGER, "books", "ended", 0, "owners", "quotas", value=[]), "owners of 2026-02-02"),
     ("move", removed(LEDGER), "cpu spent on 2026-02-02"),
     ("stop", removed(idle_spending_key(BOUND_USAGE)), "cpu spent on 2026-02-02"),
-]  # fmt: skip
+]
 HISTORY = [
     ("record", removed(DAY), "cpu spent on 2026-01-30"),
     ("record", unchanged(LEDGER), "cpu spent on 2026-01-30"),
@@ -267,9 +256,12 @@ HISTORY = [
     ("stop", body(DAY, "overflow", value=[5]), "overflow"),
     ("stop", removed(DAY), "history"),
     ("stop", removed(MEMBER), "history"),
-    ("record again", body(month_key(date(2026, 2, 2), NAMESPACE), "runs", 0, "spent", "cpu", 1, value="22000000000"),
-     "cpu spent on 2026-02-02"),
-]  # fmt: skip
+    (
+        "record again",
+        body(month_key(date(2026, 2, 2), NAMESPACE), "runs", 0, "spent", "cpu", 1, value="22000000000"),
+        "cpu spent on 2026-02-02",
+    ),
+]
 CORRECTIONS = [
     ("correct", unchanged(TOTAL), "cpu corrected in total"),
     ("correct", unchanged(USAGE), "cpu corrected in total"),
@@ -303,10 +295,7 @@ def test_damage_is_found_in_the_revision_that_does_it(step: str, damage: Damage,
     assert what in violations(step, damage)
 
 
-@pytest.mark.parametrize(
-    ("key", "last_day"),
-    [(DAY, 401), (CORRECTED, 401), (CORRECTION, 403), (MEMBER, 401)],
-)
+@pytest.mark.parametrize(("key", "last_day"), [(DAY, 401), (CORRECTED, 401), (CORRECTION, 403), (MEMBER, 401)])
 def test_the_history_may_be_pruned_only_after_400_days(key: str, last_day: int) -> None:
     assert violations("correct today", removed(key), last_day) == {"history"}
     assert violations("correct today", removed(key), last_day + 1) == set()

@@ -37,11 +37,7 @@ async def test_a_server_without_the_api_is_named_as_such() -> None:
     ("error", "field", "facts"),
     [
         (errors.already_exists(QUOTA, "q"), "metadata.name", ['"q"', "taken"]),
-        (
-            errors.namespace_not_found("lab"),
-            "bindToNamespace",
-            ["namespace", '"lab"'],
-        ),
+        (errors.namespace_not_found("lab"), "bindToNamespace", ["namespace", '"lab"']),
     ],
 )
 def test_the_field_of_a_status_is_found_whatever_its_message(error, field, facts) -> None:

@@ -5,11 +5,7 @@ from quotaapi.console.model.gaps import gaps_cell
 
 
 def test_the_gaps_of_shoots_cannot_hide_that_of_a_shared_cluster() -> None:
-    of_shoot: RawGap = {
-        "cluster": "dev",
-        "namespace": "garden-dev",
-        "startTime": "2026-01-01T00:00:00Z",
-    }
+    of_shoot: RawGap = {"cluster": "dev", "namespace": "garden-dev", "startTime": "2026-01-01T00:00:00Z"}
 
     cell = gaps_cell([*[of_shoot] * 100, {"cluster": "east", "startTime": "2026-01-02T00:00:00Z"}])
 

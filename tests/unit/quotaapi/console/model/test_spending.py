@@ -58,22 +58,11 @@ def test_no_cell_is_a_formula(cell: str) -> None:
 def test_budgets_are_a_table_of_their_own_in_a_pipe() -> None:
     metrics = {
         "cost": {"hard": "10.00", "spent": "12.50", "running": "1.00"},
-        "gpu": {
-            "hard": "50",
-            "spent": "2",
-            "running": "2",
-            "exhaustionTime": "2026-11-03T00:00:00Z",
-        },
+        "gpu": {"hard": "50", "spent": "2", "running": "2", "exhaustionTime": "2026-11-03T00:00:00Z"},
     }
     quota = {
         "spec": {"quotaRef": {"namespace": "lab", "name": "trial"}},
-        "status": {
-            "budget": {
-                "observedTime": "2026-11-02T00:00:00Z",
-                "period": "Month",
-                "metrics": metrics,
-            }
-        },
+        "status": {"budget": {"observedTime": "2026-11-02T00:00:00Z", "period": "Month", "metrics": metrics}},
     }
     printed = io.StringIO()
 

@@ -44,9 +44,7 @@ def test_a_team_cannot_add_invented_gpus_to_the_suggestions() -> None:
     invented = {"requests.example.com/gpu": "1", "gpu.x.deviceclass.resource.k8s.io/devices": "1"}
 
     suggestions = for_teams(
-        {"web": "shop", "train": "vision"},
-        in_use("web", {CPU: "8"}),
-        in_use("train", {CPU: "8", **invented}),
+        {"web": "shop", "train": "vision"}, in_use("web", {CPU: "8"}), in_use("train", {CPU: "8", **invented})
     )
 
     assert limits(suggestions) == {"shop": {CPU: "10"}, "vision": {CPU: "10"}}
@@ -81,10 +79,7 @@ def test_a_team_gets_the_sum_of_its_namespaces_including_pending_pods() -> None:
         in_use("serve", {CPU: "4", "requests.memory": "8Gi", "pods": "2"}),
         in_use("shop", {CPU: "800m"}),
     )
-    assert limits(found) == {
-        "shop": {CPU: "1", GPU: "0"},
-        "vision": {CPU: "10", "requests.memory": "10Gi", GPU: "5"},
-    }
+    assert limits(found) == {"shop": {CPU: "1", GPU: "0"}, "vision": {CPU: "10", "requests.memory": "10Gi", GPU: "5"}}
     (note,) = found.notes
     assert note.endswith(": vision.")
 
@@ -133,9 +128,7 @@ def test_a_team_that_could_edit_its_own_quota_causes_a_warning() -> None:
 
 
 @given(st.permutations(["ml", "ML", "m_l", "m.l", "true", "123", "X" * 63]))
-def test_any_label_values_give_valid_names_and_the_same_file_in_any_order(
-    values: list[str],
-) -> None:
+def test_any_label_values_give_valid_names_and_the_same_file_in_any_order(values: list[str]) -> None:
     def manifests(ordered: Sequence[str]) -> bytes:
         teams = {f"of-{value}": value for value in ordered}
         return for_teams(teams, *(in_use(name, {CPU: "1"}) for name in teams)).as_yaml()
@@ -154,9 +147,7 @@ def test_other_accelerators_are_limited_and_ranked_like_gpus(resource: str) -> N
     metric = f"requests.{resource}"
 
     suggestions = for_teams(
-        {"web": "shop", "train": "vision"},
-        in_use("web", {CPU: "8"}),
-        in_use("train", {metric: "8"}),
+        {"web": "shop", "train": "vision"}, in_use("web", {CPU: "8"}), in_use("train", {metric: "8"})
     )
 
     assert limits(suggestions) == {"shop": {CPU: "10", metric: "0"}, "vision": {metric: "10"}}

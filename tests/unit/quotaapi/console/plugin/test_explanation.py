@@ -27,7 +27,7 @@ def reasons(capsys: pytest.CaptureFixture[str], reason: str, *causes: Object) ->
         ("memory", "1Ti", "24Gi", "1Ti", "memory: it needs 1024Gi, and lab/q has 1000Gi of 1024Gi left."),
         ("cost", "0.5", "3", "2", "cost: it needs 0.50, and lab/q has 0.00 of 2.00 left."),
     ],
-)  # fmt: skip
+)
 def test_an_exceeded_limit_is_one_sentence_in_one_unit(capsys, metric, needs, used, hard, said) -> None:
     over = exceeded(("lab", "q"), limits_of({metric: hard}), {metric: nanos_of(used)}, {metric: nanos_of(needs)})
     causes = [asdict(over[0].cause()), {"reason": "Objection", "message": "too old"}]

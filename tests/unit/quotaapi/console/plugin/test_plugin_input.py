@@ -44,10 +44,7 @@ def test_a_bad_value_is_refused_with_an_example(flag: str, capsys) -> None:
 
 
 def test_metrics_that_an_administrator_leaves_out_are_granted_as_requested() -> None:
-    spec = {
-        "metrics": {"gpus": "4", "cpu": "8", "memory": "8Gi"},
-        "budget": {"metrics": {"gpu": "100", "cost": "50"}},
-    }
+    spec = {"metrics": {"gpus": "4", "cpu": "8", "memory": "8Gi"}, "budget": {"metrics": {"gpu": "100", "cost": "50"}}}
 
     assert Terms({"gpu": "2", "memory": "0"}, {"cost": "20"}).granted(spec) == {
         "metrics": {"gpus": "2", "cpu": "8"},

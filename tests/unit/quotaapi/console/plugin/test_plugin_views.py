@@ -102,11 +102,7 @@ def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothi
 def test_nothing_is_said_to_be_left_of_a_metric_whose_budget_is_spent() -> None:
     quota = applied("share", gpu="1/4")
     spent: Object = {"gpu": {"hard": "50", "spent": "60", "running": "1"}}
-    quota["status"]["budget"] = {
-        "observedTime": "2026-11-02T00:00:00Z",
-        "period": "Month",
-        "metrics": spent,
-    }
+    quota["status"]["budget"] = {"observedTime": "2026-11-02T00:00:00Z", "period": "Month", "metrics": spent}
 
     assert shown(lambda view: print_remaining(view, [quota]))[1:] == [
         "gpu 1 of 4 budget spent",
@@ -153,11 +149,7 @@ def test_a_list_of_quotas_is_one_table_with_the_fullest_limit_or_budget_first() 
         cost = {"hard": "1000", "spent": spent, "running": "0"}
         quota["status"] = {
             "used": {"requests.nvidia.com/gpu": gpus},
-            "budget": {
-                "observedTime": "2026-11-02T00:00:00Z",
-                "period": "Month",
-                "metrics": {"cost": cost},
-            },
+            "budget": {"observedTime": "2026-11-02T00:00:00Z", "period": "Month", "metrics": {"cost": cost}},
         }
         return QuotaSummary(cast("RawQuota", quota), [], currency="EUR")
 
@@ -171,10 +163,7 @@ def test_a_list_of_quotas_is_one_table_with_the_fullest_limit_or_budget_first() 
 
 
 def test_top_keeps_names_whole_and_a_column_in_one_unit(capsys) -> None:
-    objects = [
-        cluster(LONG, cpu="10", memory="1Ti", machines="3"),
-        cluster("a", cpu="9", memory="512Gi"),
-    ]
+    objects = [cluster(LONG, cpu="10", memory="1Ti", machines="3"), cluster("a", cpu="9", memory="512Gi")]
     rankings = of_objects(objects, "blue")
 
     assert shown(lambda view: ranking.print_rankings(view, rankings, "memory")) == [
@@ -214,8 +203,7 @@ def test_a_metered_object_is_shown_under_its_own_name_and_with_its_cluster_if_th
 
 
 @pytest.mark.parametrize(
-    ("word", "meant"),
-    [("memroy", "memory"), ("gpuu", "gpu"), ("storage.standrd", "storage.standard")],
+    ("word", "meant"), [("memroy", "memory"), ("gpuu", "gpu"), ("storage.standrd", "storage.standard")]
 )
 def test_a_misspelt_metric_to_sort_by_gets_the_nearest_name(word: str, meant: str) -> None:
     with pytest.raises(ConsoleError, match=f" {meant}\\?"):

@@ -18,11 +18,7 @@ GPU = {
     "metric": "requests.nvidia.com/gpu",
     "reason": "QuotaExceeded",
 }
-COST = {
-    "quotaRef": {"namespace": "leads", "name": "vision"},
-    "metric": "cost",
-    "reason": "BudgetSpent",
-}
+COST = {"quotaRef": {"namespace": "leads", "name": "vision"}, "metric": "cost", "reason": "BudgetSpent"}
 
 
 def printed(*more: dict[str, str], is_terminal: bool) -> list[str]:

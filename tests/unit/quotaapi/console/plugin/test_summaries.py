@@ -65,8 +65,11 @@ def test_quotas_are_ordered_by_their_fullest_namespace() -> None:
     cards = [of_quota(SHARE, [usage("a", used), usage("b", 30, 100)]) for used in (2, 21, 16, 20)]
 
     assert [(card.level, card.limits[0].used) for card in sorted(cards, key=Fullness.urgency)] == [
-        ("over", "21"), ("full", "20"), ("near", "16"), ("ok", "30"),
-    ]  # fmt: skip
+        ("over", "21"),
+        ("full", "20"),
+        ("near", "16"),
+        ("ok", "30"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -115,13 +118,7 @@ def test_a_name_cannot_lead_to_another_path(name) -> None:
         ("team=blue, stage==dev", {"matchLabels": {"team": "blue", "stage": "dev"}}),
         ("a!=b", {"matchExpressions": [{"key": "a", "operator": "NotIn", "values": ["b"]}]}),
         ("!a", {"matchExpressions": [{"key": "a", "operator": "DoesNotExist"}]}),
-        (
-            "a=b,a=c",
-            {
-                "matchLabels": {"a": "b"},
-                "matchExpressions": [{"key": "a", "operator": "In", "values": ["c"]}],
-            },
-        ),
+        ("a=b,a=c", {"matchLabels": {"a": "b"}, "matchExpressions": [{"key": "a", "operator": "In", "values": ["c"]}]}),
     ],
 )
 def test_a_selector_is_typed_as_for_kubectl(text, selector) -> None:
@@ -129,15 +126,11 @@ def test_a_selector_is_typed_as_for_kubectl(text, selector) -> None:
 
 
 @pytest.mark.parametrize(
-    ("field", "text"),
-    [("spec.namespaceSelector", "size>1"), ("more.1.limit", ""), ("more.1.metric", "cpu")],
+    ("field", "text"), [("spec.namespaceSelector", "size>1"), ("more.1.limit", ""), ("more.1.metric", "cpu")]
 )
 def test_input_that_would_be_lost_is_refused_at_its_field(field, text) -> None:
     with pytest.raises(ConsoleError) as refused:
-        quota_spec(
-            {"spec.metrics[cpu]": "1", "more.1.metric": "pods", "more.1.limit": "2", field: text},
-            {},
-        )
+        quota_spec({"spec.metrics[cpu]": "1", "more.1.metric": "pods", "more.1.limit": "2", field: text}, {})
 
     assert [cause["field"] for cause in refused.value.causes] == [field]
 

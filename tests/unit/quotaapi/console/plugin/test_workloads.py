@@ -41,26 +41,9 @@ TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
         ({"kind": "Deployment", "spec": {"replicas": 0, **TEMPLATE}}, [0]),
         ({"kind": "Rollout", "spec": {"replicas": 3, **TEMPLATE}}, [3]),
         ({"kind": "Job", "spec": {"parallelism": 5, "completions": 2, **TEMPLATE}}, [2]),
-        (
-            {"kind": "CronJob", "spec": {"jobTemplate": {"spec": {"completions": 9, **TEMPLATE}}}},
-            [1],
-        ),
-        (
-            {
-                "kind": "Job",
-                "spec": {"parallelism": 5, "completions": 9, **TEMPLATE},
-                "status": {"succeeded": 7},
-            },
-            [2],
-        ),
-        (
-            {
-                "kind": "Job",
-                "spec": {"parallelism": 5, **TEMPLATE},
-                "status": {"succeeded": 1, "active": 4},
-            },
-            [4],
-        ),
+        ({"kind": "CronJob", "spec": {"jobTemplate": {"spec": {"completions": 9, **TEMPLATE}}}}, [1]),
+        ({"kind": "Job", "spec": {"parallelism": 5, "completions": 9, **TEMPLATE}, "status": {"succeeded": 7}}, [2]),
+        ({"kind": "Job", "spec": {"parallelism": 5, **TEMPLATE}, "status": {"succeeded": 1, "active": 4}}, [4]),
         ({"kind": "MachineDeployment", "spec": {"replicas": 3, "template": {"spec": {}}}}, []),
     ],
 )
@@ -281,10 +264,7 @@ async def test_an_unfinished_update_is_compared_with_the_pods_that_exist(cluster
 
 async def test_a_finished_job_needs_nothing(cluster: Cluster) -> None:
     await cluster.limit(metrics={"requests.cpu": "0"})
-    job = deployment(1) | {
-        "kind": "Job",
-        "status": {"conditions": [{"type": "Failed", "status": "True"}]},
-    }
+    job = deployment(1) | {"kind": "Job", "status": {"conditions": [{"type": "Failed", "status": "True"}]}}
     cluster.deploy(job, pods=0)
 
     assert await cluster.verdict(job) == "fits"

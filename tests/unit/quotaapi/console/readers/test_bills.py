@@ -27,13 +27,7 @@ from tests.helpers.objects.builders import a_quota
 
 NOVEMBER = DayRange.month(date(2026, 11, 1))
 DISK = "example.com/disk"
-CORRECTION = {
-    "name": "typo",
-    "namespace": "blue",
-    "date": "2026-11-09",
-    "reason": "=cmd()",
-    "createdBy": "ada",
-}
+CORRECTION = {"name": "typo", "namespace": "blue", "date": "2026-11-09", "reason": "=cmd()", "createdBy": "ada"}
 
 
 def a_bill(**fields: object) -> Object:
@@ -52,12 +46,7 @@ CORRECTED = a_bill(
     currency="EUR",
     rows=[
         {"name": "blue", "spent": {"cost": "3.004", DISK: str(3 * 2**30)}, "roundedCost": "3.01"},
-        {
-            "name": "blue",
-            "spent": {"cost": "-1.5"},
-            "roundedCost": "-1.50",
-            "correction": CORRECTION,
-        },
+        {"name": "blue", "spent": {"cost": "-1.5"}, "roundedCost": "-1.50", "correction": CORRECTION},
         {"name": "red", "spent": {"cost": "1.004"}, "roundedCost": "1.00"},
     ],
     total={"spent": {"cost": "2.508", DISK: str(3 * 2**30)}, "roundedCost": "2.51"},
@@ -72,13 +61,7 @@ class Answers:
     timeout_seconds: float = 1.0
 
     async def request(
-        self,
-        _method: str,
-        path: str,
-        _body: object,
-        *,
-        query: Mapping[str, str],
-        **_options: object,
+        self, _method: str, path: str, _body: object, *, query: Mapping[str, str], **_options: object
     ) -> KubeResponse:
         key = path.removeprefix(f"{GROUP_PATH}/") + query.get("continue", "")
         if key not in self.bodies:
@@ -171,9 +154,7 @@ async def test_focus_has_the_exact_costs_of_all_pages(capsys: pytest.CaptureFixt
     assert {row["BillingCurrency"] for row in rows} == {"USD"}
 
 
-async def test_focus_shows_the_warnings_of_all_pages_once(
-    capsys: pytest.CaptureFixture[str],
-) -> None:
+async def test_focus_shows_the_warnings_of_all_pages_once(capsys: pytest.CaptureFixture[str]) -> None:
     pages = {
         "bills": a_list(a_day("2026-11-01", warnings=["early"]), token="-2"),
         "bills-2": a_list(a_day("2026-11-02", warnings=["early", "late"]), token="-3"),
@@ -204,10 +185,7 @@ def test_a_report_keeps_gpu_hours_without_a_limit_and_drops_columns_of_zeros() -
         units=dict.fromkeys(spent, "Plain"),
         restricted=["requests.cpu"],
         rows=[{"name": name, "spent": spent, "roundedCost": "1.00"} for name in "abc"],
-        total={
-            "spent": {"cost": "3", gpus: "1.002", "requests.cpu": "0.003"},
-            "roundedCost": "3.00",
-        },
+        total={"spent": {"cost": "3", gpus: "1.002", "requests.cpu": "0.003"}, "roundedCost": "3.00"},
     )
     printed = io.StringIO()
 
@@ -219,13 +197,7 @@ def test_a_report_keeps_gpu_hours_without_a_limit_and_drops_columns_of_zeros() -
 
 
 def an_item(cluster: str, quantity: str, price: str, cost: str) -> Object:
-    item = {
-        "metric": "gpu",
-        "cluster": cluster,
-        "quantity": quantity,
-        "unit": "GPU hours",
-        "unitPrice": price,
-    }
+    item = {"metric": "gpu", "cluster": cluster, "quantity": quantity, "unit": "GPU hours", "unitPrice": price}
     return {"name": "GPUs", "item": item, "spent": {"cost": cost}, "roundedCost": cost}
 
 
@@ -275,22 +247,12 @@ def test_focus_has_a_price_for_all_usage_and_marks_the_correction_of_an_earlier_
     rows = focus.focus_rows(parse_bill(bill), "EUR")
 
     *usage, credit = (dict(zip(focus.COLUMNS, row, strict=True)) for row in rows)
-    columns = (
-        "PricingQuantity",
-        "PricingUnit",
-        "ListUnitPrice",
-        "ListCost",
-        "BilledCost",
-        "x_Cluster",
-    )
+    columns = ("PricingQuantity", "PricingUnit", "ListUnitPrice", "ListCost", "BilledCost", "x_Cluster")
     assert [[row[column] for column in columns] for row in usage] == [
         ["0.333333333", "GPU-Hours", "30.00", "9.99999999", "10.00", "east"],
         ["4000.0", "GPU-Hours", "0.005", "20.0", "20.00", "west"],
         ["7.0", "GPU-Hours", "0.00", "0.0", "0.00", "west"],
         ["1.0", "Units", "1.00", "1.0", "1.00", None],
     ]
-    assert (credit["ChargeClass"], credit["ChargePeriodStart"]) == (
-        "Correction",
-        "2026-10-01T00:00:00Z",
-    )
+    assert (credit["ChargeClass"], credit["ChargePeriodStart"]) == ("Correction", "2026-10-01T00:00:00Z")
     assert credit["ChargePeriodEnd"] == credit["BillingPeriodStart"] == "2026-11-01T00:00:00Z"

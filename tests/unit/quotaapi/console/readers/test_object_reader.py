@@ -40,12 +40,7 @@ class ManyPods:
 
 def report(pods: list[str], limit: int) -> Object:
     """Returns the first page of a usage report by object."""
-    heading = {
-        "kind": "UsageReport",
-        "observedTime": "2090-01-01T00:00:00Z",
-        "groupBy": "object",
-        "total": {},
-    }
+    heading = {"kind": "UsageReport", "observedTime": "2090-01-01T00:00:00Z", "groupBy": "object", "total": {}}
     more = {"remainder": {"rowCount": len(pods) - limit}} if pods[limit:] else {}
     return {**heading, **more, "rows": [row(name) for name in pods[:limit]]}
 
@@ -53,10 +48,7 @@ def report(pods: list[str], limit: int) -> Object:
 def row(name: str) -> Object:
     metadata = {"namespace": "ci", "name": "claim", "uid": name, "creationTimestamp": ""}
     reference = {"resource": "pods", "name": name}
-    return {
-        "name": name,
-        "object": {"kind": "QuotaClaim", "metadata": metadata, "objectRef": reference},
-    }
+    return {"name": name, "object": {"kind": "QuotaClaim", "metadata": metadata, "objectRef": reference}}
 
 
 @pytest.mark.parametrize("may_list", [True, False])

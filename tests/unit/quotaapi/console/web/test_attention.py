@@ -26,9 +26,7 @@ ITEMS = st.builds(Item, st.sampled_from(Topic), st.sampled_from(Rank), *[st.just
 
 
 @given(st.lists(ITEMS, max_size=30))
-def test_the_short_list_begins_with_the_most_urgent_and_has_every_urgent_topic(
-    items: list[Item],
-) -> None:
+def test_the_short_list_begins_with_the_most_urgent_and_has_every_urgent_topic(items: list[Item]) -> None:
     shown = shortlist(ranked(items))
 
     assert len(shown) == min(len(items), SHORTLIST_SIZE)

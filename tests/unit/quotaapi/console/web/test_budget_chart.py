@@ -25,19 +25,12 @@ AMOUNTS = st.integers(0, 10**7 * NANOS)
     namespace=st.sampled_from(["", "vision"]),
 )
 def test_the_lines_climb_from_zero_and_stay_inside_the_chart(
-    period: Period,
-    now: datetime,
-    amounts: tuple[int, int, int],
-    days: list[int] | None,
-    namespace: str,
+    period: Period, now: datetime, amounts: tuple[int, int, int], days: list[int] | None, namespace: str
 ) -> None:
     hard, spent, rate = amounts
     quota = cast("RawQuota", {"spec": {"budget": {"period": period.value}}})
     budget = AppliedBudget(
-        quota,
-        "cost",
-        BudgetUse("cost", False, NanoHours(hard), NanoHours(spent), Nanos(rate), None),
-        now,
+        quota, "cost", BudgetUse("cost", False, NanoHours(hard), NanoHours(spent), Nanos(rate), None), now
     )
     by_day = {now.date() - timedelta(ago): nanos for ago, nanos in enumerate(days or ())}
 

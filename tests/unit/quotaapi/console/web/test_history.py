@@ -76,13 +76,7 @@ def test_columns_are_stacked_on_the_scale_of_the_limit() -> None:
 def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, forecast) -> None:
     entry: Object = {"hard": "500", "spent": spent, "running": "1"}
     entry |= {"exhaustionTime": runs_out} if runs_out else {}
-    status = {
-        "budget": {
-            "observedTime": "2026-12-20T06:00:00Z",
-            "period": "Month",
-            "metrics": {"gpu": entry},
-        }
-    }
+    status = {"budget": {"observedTime": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}}
 
     (budget,) = applied_budgets([cast("RawQuota", {"spec": {"budget": {"period": period}}, "status": status})], NOW)
 
@@ -94,11 +88,7 @@ def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, 
 )
 def test_a_team_sees_its_own_budget_unless_the_fuller_one_of_its_department_runs_out(department_ends, hard) -> None:
     def quota(entry: Object) -> RawQuota:
-        budget = {
-            "observedTime": "2026-12-20T06:00:00Z",
-            "period": "Month",
-            "metrics": {"gpu": entry},
-        }
+        budget = {"observedTime": "2026-12-20T06:00:00Z", "period": "Month", "metrics": {"gpu": entry}}
         return cast("RawQuota", {"spec": {"budget": {"period": "Month"}}, "status": {"budget": budget}})
 
     department = quota({"hard": "500", "spent": "300", "running": "0.5", **department_ends})

@@ -38,9 +38,7 @@ def a_row(name: str, parent: str | None) -> QuotaRow:
 
 
 @given(st.dictionaries(NAMES | st.just(""), st.none() | NAMES))
-def test_each_row_appears_once_and_is_indented_only_below_its_parent(
-    parents: dict[str, str | None],
-) -> None:
+def test_each_row_appears_once_and_is_indented_only_below_its_parent(parents: dict[str, str | None]) -> None:
     rows = as_tree([a_row(name, parent) for name, parent in parents.items()])
 
     assert sorted(row.name for row in rows) == sorted(parents)
@@ -68,11 +66,7 @@ def test_rounded_rows_still_add_up_to_their_parent_and_to_the_total(first: int, 
 
 @pytest.mark.parametrize(
     ("amounts", "is_shown"),
-    [
-        ({"cost": "10/100"}, True),
-        ({"cost": "10/100", "gpu": "1/8"}, False),
-        ({"cost": "10/11", "gpu": "1/8"}, True),
-    ],
+    [({"cost": "10/100"}, True), ({"cost": "10/100", "gpu": "1/8"}, False), ({"cost": "10/11", "gpu": "1/8"}, True)],
 )
 def test_other_limits_are_shown_if_they_are_the_only_ones_or_nearly_reached(amounts, is_shown: bool) -> None:
     limits = applied_limits([applied("a", scope="shared", **amounts)])
@@ -81,10 +75,7 @@ def test_other_limits_are_shown_if_they_are_the_only_ones_or_nearly_reached(amou
     (column,) = (column for column in quota_table([row], None, {}, "").columns if column.key == "other")
 
     assert column.shown is is_shown
-    assert (column.cell(row).text, column.cell(row).note) == (
-        "10.00",
-        "cost, of which 6.00 pending",
-    )
+    assert (column.cell(row).text, column.cell(row).note) == ("10.00", "cost, of which 6.00 pending")
 
 
 def test_a_quota_for_bindings_is_marked_if_it_only_warns() -> None:

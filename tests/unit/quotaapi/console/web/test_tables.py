@@ -17,13 +17,7 @@ def memory_cell(nanos: int) -> Cell:
 
 COLUMNS = (
     TableColumn[Row]("name", "Name", lambda row: Cell(row[0])),
-    TableColumn[Row](
-        "memory",
-        "Memory",
-        lambda row: memory_cell(nanos_of(row[1])),
-        "number",
-        "GiB",
-    ),
+    TableColumn[Row]("memory", "Memory", lambda row: memory_cell(nanos_of(row[1])), "number", "GiB"),
 )
 ROWS = [("b", "9Gi"), ("idle", "0"), ("C", "2Ti"), ("a", "512Mi"), ("d", "10Gi")]
 
@@ -58,20 +52,12 @@ def test_an_export_has_the_matches_of_all_pages_with_plain_numbers() -> None:
     found = table("t", COLUMNS, [*ROWS, *many], {"t": "POD", "t-page": "2"})
 
     assert found.part.rows == many[-1:]
-    assert list(found.exported()) == [
-        ["Name", "Memory (GiB)"],
-        *([name, "1536"] for name, _ in many),
-    ]
+    assert list(found.exported()) == [["Name", "Memory (GiB)"], *([name, "1536"] for name, _ in many)]
 
 
 @pytest.mark.parametrize(
     ("metric", "amount", "text"),
-    [
-        ("cpu", "1200", "1,200"),
-        ("cpu", "250m", "0.25"),
-        ("cost", "1500m", "1.50"),
-        ("cpu", "1m", "<0.01"),
-    ],
+    [("cpu", "1200", "1,200"), ("cpu", "250m", "0.25"), ("cost", "1500m", "1.50"), ("cpu", "1m", "<0.01")],
 )
 def test_an_amount_is_a_plain_number(metric, amount, text) -> None:
     assert PlainUnit.of(metric).text(nanos_of(amount)) == text

@@ -30,10 +30,7 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.transaction import Put, Transaction, TransactionConflict, Unavailable
 from quotaapi.controllers.billing.bookkeeping import bookkeeping
-from quotaapi.controllers.billing.history_pruning import (
-    deleted_quota_pruning,
-    history_pruning,
-)
+from quotaapi.controllers.billing.history_pruning import deleted_quota_pruning, history_pruning
 from quotaapi.controllers.quotas.namespace_selection import namespace_selection
 from tests.helpers.in_process.controllers import reconcile_again, reconcile_all, start
 from tests.helpers.in_process.leader_replica import LeaderReplica, leader_replica
@@ -193,18 +190,13 @@ async def test_a_clock_that_is_years_ahead_removes_only_one_month_in_a_day(past:
     assert past.keys(UNCACHED) == []
 
 
-async def test_nothing_is_removed_at_the_start_and_a_failure_is_made_up_for_once(
-    past: Past,
-) -> None:
+async def test_nothing_is_removed_at_the_start_and_a_failure_is_made_up_for_once(past: Past) -> None:
     context = past.leader.context()
     controller = history_pruning(context)
     past.go_to(10_000)
     await reconcile_again(controller, context)
     past.go_to(10_001)
-    with (
-        patch.object(context.backend, "range", side_effect=Unavailable),
-        pytest.raises(Unavailable),
-    ):
+    with patch.object(context.backend, "range", side_effect=Unavailable), pytest.raises(Unavailable):
         await reconcile_again(controller, context)
     assert past.dates() == WRITTEN_DAYS
 
@@ -221,9 +213,7 @@ async def test_a_deposed_leader_removes_nothing(past: Past) -> None:
     assert past.dates() == WRITTEN_DAYS
 
 
-async def test_the_idle_record_of_a_quota_with_bindings_stays_as_long_as_the_quota(
-    past: Past,
-) -> None:
+async def test_the_idle_record_of_a_quota_with_bindings_stays_as_long_as_the_quota(past: Past) -> None:
     one = past.leader.one
     await one.write(None, "CrossSecretBinding", "garden-dev", "binding")
     past.go_to(2 * KEPT_DAYS)
@@ -336,10 +326,7 @@ async def test_retired_spending_is_kept_only_as_long_as_its_quota(past: Past, *,
 
 async def test_deleting_a_quota_starts_the_removal_of_its_retired_spending(past: Past) -> None:
     await spend_and_delete_namespace(past)
-    await start(
-        lambda context: replace(deleted_quota_pruning(context), settle_seconds=0),
-        past.leader.context(),
-    )
+    await start(lambda context: replace(deleted_quota_pruning(context), settle_seconds=0), past.leader.context())
     assert len(past.keys(RETIRED_SPENDING)) == 1
 
     await past.leader.one.write(None, "Quota", "garden-trial", "trial")

@@ -28,9 +28,12 @@ def expiring(after: timedelta, **more: object) -> Object:
 def a_condition(status: str, reason: str, changed: datetime, updated: datetime | None = None) -> Object:
     quota = stored(a_quota())
     condition = {
-        "type": "NearLimit", "status": status, "reason": reason, "message": "cpu 9 of 10 (90%)",
+        "type": "NearLimit",
+        "status": status,
+        "reason": reason,
+        "message": "cpu 9 of 10 (90%)",
         "lastTransitionTime": format_rfc3339(changed),
-    }  # fmt: skip
+    }
     if updated is not None:
         condition["lastUpdateTime"] = format_rfc3339(updated)
     quota["status"] = {"conditions": [{"type": "Other"}, condition]}
@@ -48,11 +51,7 @@ def test_a_condition_that_others_set_is_no_event() -> None:
 
 @pytest.mark.parametrize(
     ("status", "reason", "kind"),
-    [
-        ("True", "NearLimit", "Warning"),
-        ("True", "Exhausted", "Warning"),
-        ("False", "BelowThreshold", "Normal"),
-    ],
+    [("True", "NearLimit", "Warning"), ("True", "Exhausted", "Warning"), ("False", "BelowThreshold", "Normal")],
 )
 def test_a_changed_condition_is_an_event_of_its_object(status: str, reason: str, kind: str) -> None:
     event = limit_event(a_condition(status, reason, NOW), NOW)
@@ -61,9 +60,13 @@ def test_a_changed_condition_is_an_event_of_its_object(status: str, reason: str,
     body = event.body(NOW)
     assert (body["type"], body["reason"], body["message"]) == (kind, reason, "cpu 9 of 10 (90%)")
     assert body["involvedObject"] == {
-        "apiVersion": "garden.sapcloud.io/v1beta1", "kind": "Quota", "namespace": "garden-trial",
-        "name": "quota", "uid": "uid", "resourceVersion": "7",
-    }  # fmt: skip
+        "apiVersion": "garden.sapcloud.io/v1beta1",
+        "kind": "Quota",
+        "namespace": "garden-trial",
+        "name": "quota",
+        "uid": "uid",
+        "resourceVersion": "7",
+    }
     assert body["metadata"]["namespace"] == "garden-trial"
 
 

@@ -85,9 +85,7 @@ async def test_only_metered_claims_without_a_meter_are_released(garden: Garden) 
     assert set(await garden.claims_after_round()) == {"metered", "by-hand"}
 
 
-async def test_a_new_shoot_of_the_same_name_does_not_keep_the_claims_of_the_old(
-    garden: Garden,
-) -> None:
+async def test_a_new_shoot_of_the_same_name_does_not_keep_the_claims_of_the_old(garden: Garden) -> None:
     async def only_new_is_left() -> bool:
         return set(await garden.claims()) == {"new"}
 

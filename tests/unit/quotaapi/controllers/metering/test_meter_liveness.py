@@ -174,10 +174,7 @@ async def test_a_restore_leaves_a_gap_that_begins_with_the_backup(world: World) 
     await beat(world)
 
     assert await gaps(world) == [a_gap(60, 660)]
-    assert [is_exported(key) for key in backend.records if key.startswith((GAPS, HEARTBEATS))] == [
-        True,
-        True,
-    ]
+    assert [is_exported(key) for key in backend.records if key.startswith((GAPS, HEARTBEATS))] == [True, True]
 
 
 @pytest.mark.parametrize(
@@ -220,11 +217,7 @@ async def test_a_gap_is_only_on_the_bills_of_its_days_and_is_pruned_with_them(wo
 
 @pytest.mark.parametrize(
     ("entry", "reason", "gap_count"),
-    [
-        ({}, "NoHeartbeat", 1),
-        ({"sendsHeartbeats": False}, "Charged", 0),
-        ({"reason": "WrongName"}, "WrongName", 0),
-    ],
+    [({}, "NoHeartbeat", 1), ({"sendsHeartbeats": False}, "Charged", 0), ({"reason": "WrongName"}, "WrongName", 0)],
 )
 async def test_an_entry_without_a_first_heartbeat(world: World, entry, reason, gap_count) -> None:
     await world.have(a_metered_cluster("west"))

@@ -198,10 +198,7 @@ async def test_a_foreground_delete_waits_for_a_dependents_finalizers() -> None:
     async with collected() as garden:
         owner = await garden.quota("owner")
         obj = a_quota(name="dependent")
-        obj["metadata"] |= {
-            "ownerReferences": [reference(owner, blocks=True)],
-            "finalizers": ["example.com/hold"],
-        }
+        obj["metadata"] |= {"ownerReferences": [reference(owner, blocks=True)], "finalizers": ["example.com/hold"]}
         await garden.quotas.create(USER, NAMESPACE, Decoded(obj), WriteOptions())
         await garden.delete("owner", "Foreground")
 

@@ -126,9 +126,7 @@ async def test_the_leader_writes_once_at_each_threshold_and_renewal_and_never_be
     assert await scene.leader.violations(first=first) == []
 
 
-async def test_a_limit_that_is_used_up_does_not_hide_the_thresholds_of_the_budget(
-    scene: Scene,
-) -> None:
+async def test_a_limit_that_is_used_up_does_not_hide_the_thresholds_of_the_budget(scene: Scene) -> None:
     quota = each()
     quota["spec"]["metrics"] = {"cpu": "2"}
     await scene.begin(quota)
@@ -170,8 +168,7 @@ async def test_a_former_leader_writes_nothing(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize(
-    ("scope", "selects"),
-    [("project", False), ("secret", False), ("project", True), ("shared", True)],
+    ("scope", "selects"), [("project", False), ("secret", False), ("project", True), ("shared", True)]
 )
 async def test_a_spent_budget_expires_the_shoots_that_are_charged_its_metric_on_it(
     scene: Scene, scope: str, selects: bool
@@ -225,9 +222,7 @@ async def test_shoots_get_their_regular_expiration_back(scene: Scene, rescue: Ob
     ]
 
 
-async def test_a_shoot_is_not_deleted_for_a_budget_that_has_renewed_during_downtime(
-    scene: Scene,
-) -> None:
+async def test_a_shoot_is_not_deleted_for_a_budget_that_has_renewed_during_downtime(scene: Scene) -> None:
     await scene.begin(expiring())
     await scene.advance(JUNE - 1)
 
@@ -251,9 +246,7 @@ async def test_no_shoot_is_deleted_for_what_a_wrong_clock_has_charged_in_advance
     assert await scene.annotations() == {}
 
 
-async def test_a_quota_that_was_charged_in_advance_can_be_replaced_under_another_name(
-    scene: Scene,
-) -> None:
+async def test_a_quota_that_was_charged_in_advance_can_be_replaced_under_another_name(scene: Scene) -> None:
     await scene.begin(expiring(period="Once"))
     await scene.advance(365 * 24)
     await scene.advance(1)
@@ -269,9 +262,7 @@ async def test_a_quota_that_was_charged_in_advance_can_be_replaced_under_another
     assert await scene.leader.violations() == []
 
 
-async def test_a_shoot_that_leaves_the_quota_keeps_its_deadline_until_the_budget_renews(
-    scene: Scene,
-) -> None:
+async def test_a_shoot_that_leaves_the_quota_keeps_its_deadline_until_the_budget_renews(scene: Scene) -> None:
     await scene.begin(expiring())
     await scene.advance(JUNE - 2)
 

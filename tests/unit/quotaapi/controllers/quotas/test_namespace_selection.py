@@ -9,10 +9,7 @@ import pytest_asyncio
 
 from admission.quota.model.selection import MAX_QUOTAS, Selection, Selectors
 from admission.quota.write_rules.namespace_change import NamespaceChange
-from apis.garden.storage_keys import (
-    NAMESPACE_LEDGERS,
-    namespace_ledger_key,
-)
+from apis.garden.storage_keys import NAMESPACE_LEDGERS, namespace_ledger_key
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta import errors
 from apis.meta.storage.transaction import Committed, Transaction
@@ -33,9 +30,7 @@ async def platform() -> AsyncIterator[Platform]:
         assert await leader.violations(first=first, check_limits=True) == []
 
 
-async def test_first_writes_use_the_labels_of_the_cluster_not_of_the_cache(
-    platform: Platform,
-) -> None:
+async def test_first_writes_use_the_labels_of_the_cluster_not_of_the_cache(platform: Platform) -> None:
     platform.namespaces.put("garden-dev", {})
     await platform.quota()
     await platform.round()
@@ -48,9 +43,7 @@ async def test_first_writes_use_the_labels_of_the_cluster_not_of_the_cache(
     assert platform.used() == 2, "the leader's outdated labels change nothing"
 
 
-async def test_a_namespace_that_is_created_again_does_not_inherit_its_quotas(
-    platform: Platform,
-) -> None:
+async def test_a_namespace_that_is_created_again_does_not_inherit_its_quotas(platform: Platform) -> None:
     await platform.quota("blue", 5, BLUE)
     await platform.quota("red", 1, RED)
     await platform.round()
@@ -60,9 +53,7 @@ async def test_a_namespace_that_is_created_again_does_not_inherit_its_quotas(
     assert (platform.used("blue"), platform.used("red")) == (0, 1)
 
 
-async def test_a_first_write_follows_a_selector_that_its_replica_has_not_seen(
-    platform: Platform,
-) -> None:
+async def test_a_first_write_follows_a_selector_that_its_replica_has_not_seen(platform: Platform) -> None:
     backend = platform.leader.backend
     created = False
 
@@ -79,9 +70,7 @@ async def test_a_first_write_follows_a_selector_that_its_replica_has_not_seen(
     assert (sum(admitted), platform.used()) == (1, 1)
 
 
-async def test_a_write_that_is_resolved_again_survives_the_end_of_its_first_batch(
-    platform: Platform,
-) -> None:
+async def test_a_write_that_is_resolved_again_survives_the_end_of_its_first_batch(platform: Platform) -> None:
     """After a lost race a batch backs off before it ends, while its refused writes go on."""
     backend = platform.leader.backend
     namespaces = platform.namespaces
@@ -113,9 +102,7 @@ async def test_a_refused_first_write_and_a_dry_run_store_nothing(platform: Platf
     assert platform.leader.backend.revision == revision
 
 
-async def test_a_namespace_that_joins_a_full_quota_is_counted_and_can_only_shrink(
-    platform: Platform,
-) -> None:
+async def test_a_namespace_that_joins_a_full_quota_is_counted_and_can_only_shrink(platform: Platform) -> None:
     await platform.fill(*"abc")
     await platform.quota()
     assert (platform.used(), platform.ready()["status"]) == (0, "False")
@@ -158,9 +145,7 @@ async def test_a_quota_is_not_ready_while_one_of_its_namespaces_fails(
     assert platform.ready("blue")["status"] == "True"
 
 
-async def test_a_selection_from_before_a_change_of_a_selector_is_not_stored(
-    platform: Platform,
-) -> None:
+async def test_a_selection_from_before_a_change_of_a_selector_is_not_stored(platform: Platform) -> None:
     await platform.quota()
     change = NamespaceChange(await platform.one.resolver.resolve("garden-dev"))
     await platform.quota(labels=RED)
@@ -225,9 +210,7 @@ async def test_a_binding_neither_uses_nor_keeps_a_quota_with_a_selector(platform
     assert mentions(shoot.value.message, "waiting", "garden-trial/team", "selector")
 
 
-async def test_a_grant_raises_one_namespace_and_must_end_before_its_quota(
-    platform: Platform,
-) -> None:
+async def test_a_grant_raises_one_namespace_and_must_end_before_its_quota(platform: Platform) -> None:
     await platform.quota(limit=1, scope="project")
     request = a_request(quota="team", metrics={"shoots": "1"})
     request["status"] = {"phase": "Granted", "granted": {"metrics": {"shoots": "1"}}}
@@ -240,9 +223,7 @@ async def test_a_grant_raises_one_namespace_and_must_end_before_its_quota(
     assert mentions(refused.value.message, 1, "garden-dev/request")
 
 
-async def test_too_many_quotas_stop_increases_and_the_condition_names_the_namespace(
-    platform: Platform,
-) -> None:
+async def test_too_many_quotas_stop_increases_and_the_condition_names_the_namespace(platform: Platform) -> None:
     await platform.fill("a", "b")
     names = [f"q{number:02}" for number in range(MAX_QUOTAS + 1)]
     for name in names:
@@ -279,9 +260,7 @@ async def test_a_child_counts_only_while_its_parent_exists_and_says_so(platform:
     assert (platform.used("child"), platform.ready("child")["reason"]) == (0, "ParentNotFound")
 
 
-async def test_a_create_is_admitted_while_the_last_object_takes_the_ledger_with_it(
-    platform: Platform,
-) -> None:
+async def test_a_create_is_admitted_while_the_last_object_takes_the_ledger_with_it(platform: Platform) -> None:
     await platform.fill("0")
     for number in range(5):
         removal = asyncio.ensure_future(platform.one.write(None, "Shoot", "garden-dev", str(number)))
@@ -291,9 +270,7 @@ async def test_a_create_is_admitted_while_the_last_object_takes_the_ledger_with_
         await removal
 
 
-async def test_a_write_touches_as_many_keys_with_many_selected_namespaces_as_with_one(
-    platform: Platform,
-) -> None:
+async def test_a_write_touches_as_many_keys_with_many_selected_namespaces_as_with_one(platform: Platform) -> None:
     await platform.quota(limit=10)
     await platform.leader.one.put(a_shoot("creates-the-usages"))
     backend = platform.leader.backend
@@ -324,9 +301,7 @@ async def test_billing_labels_are_followed_without_any_quota(platform: Platform)
     assert Selection.of_record(ledger).labels == (("team", "red"),)
 
 
-async def test_a_changed_selector_is_compared_only_with_the_namespaces_it_can_affect(
-    platform: Platform,
-) -> None:
+async def test_a_changed_selector_is_compared_only_with_the_namespaces_it_can_affect(platform: Platform) -> None:
     for team in ("red", "green", "yellow"):
         platform.namespaces.put(team, {"team": team})
     await platform.quota("other", labels=BLUE)
@@ -341,9 +316,7 @@ async def test_a_changed_selector_is_compared_only_with_the_namespaces_it_can_af
     assert {call.args[1] for call in select.call_args_list} == {"red", "green"}
 
 
-async def test_a_new_selector_reaches_a_namespace_that_is_not_in_the_cache(
-    platform: Platform,
-) -> None:
+async def test_a_new_selector_reaches_a_namespace_that_is_not_in_the_cache(platform: Platform) -> None:
     """On a stand-alone server, that is every namespace without a manifest."""
     platform.namespaces.cached = {}
     await platform.fill("a")

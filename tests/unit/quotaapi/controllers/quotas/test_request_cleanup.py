@@ -27,11 +27,7 @@ async def requests(**statuses: Object) -> Rig:
 
 
 def expired(at: str) -> Object:
-    return {
-        "phase": "Expired",
-        "decisionTime": LONG_AGO,
-        "conditions": [{"lastTransitionTime": at}],
-    }
+    return {"phase": "Expired", "decisionTime": LONG_AGO, "conditions": [{"lastTransitionTime": at}]}
 
 
 async def test_requests_are_deleted_thirty_days_after_their_end() -> None:

@@ -11,14 +11,7 @@ from apis.meta.storage.transaction import Delete, Put
 from quotaapi.controllers.quotas.resync import recount_and_repair
 from storage.interface import RawPage
 from storage.paging import PAGE_BYTES
-from tests.helpers.in_process.leader_replica import (
-    LEDGER,
-    QUOTA,
-    REFERENCES,
-    USAGE,
-    LeaderReplica,
-    leader_replica,
-)
+from tests.helpers.in_process.leader_replica import LEDGER, QUOTA, REFERENCES, USAGE, LeaderReplica, leader_replica
 from tests.helpers.objects import builders
 
 T = TypeVar("T")
@@ -68,10 +61,7 @@ async def test_a_wrong_ledger_is_repaired_and_counted(leader: LeaderReplica, key
     assert await recount_and_repair(context)
 
     assert await leader.violations() == []
-    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (
-        1,
-        1,
-    )
+    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (1, 1)
 
 
 @pytest.mark.parametrize("key", [LEDGER, USAGE, REFERENCES])
@@ -127,10 +117,7 @@ async def test_several_faults_are_repaired_in_one_round(leader: LeaderReplica, c
 
     assert await leader.violations() == []
     assert (await leader.charge(QUOTA))["cpu"] == "2"
-    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (
-        5,
-        5,
-    )
+    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (5, 5)
 
 
 async def test_outdated_limits_in_a_status_are_refreshed_and_do_not_count_as_drift(
@@ -150,10 +137,7 @@ async def test_outdated_limits_in_a_status_are_refreshed_and_do_not_count_as_dri
     record = seen[USAGE].record
     assert record is not None
     assert record.object()["status"]["used"] == {"machines": "2"}
-    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (
-        0,
-        0,
-    )
+    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (0, 0)
 
 
 async def test_a_resync_from_an_old_list_never_overwrites_newer_charges(leader: LeaderReplica, counted) -> None:
@@ -172,10 +156,7 @@ async def test_a_resync_from_an_old_list_never_overwrites_newer_charges(leader: 
 
     assert await leader.violations() == []
     assert (await leader.charge(QUOTA))["cpu"] == "10"
-    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (
-        1,
-        1,
-    )
+    assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (1, 1)
 
 
 async def test_a_deposed_leader_repairs_nothing(leader: LeaderReplica, counted) -> None:
@@ -191,19 +172,13 @@ async def test_a_deposed_leader_repairs_nothing(leader: LeaderReplica, counted) 
     assert (counted("quotaapi_ledger_repaired_total"), leader.backend.revision) == (0, before)
 
 
-async def test_a_ledger_that_cannot_be_repaired_does_not_block_the_others(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_ledger_that_cannot_be_repaired_does_not_block_the_others(leader: LeaderReplica) -> None:
     dangling = builders.a_binding(name="dangling", quotas=["missing"])
     key = "garden.sapcloud.io/crosssecretbindings/garden-dev/dangling"
     await leader.overwrite(Put(key, encode_body(dangling)))
     shoot = builders.a_shoot(name="dangler", binding="dangling")
     await leader.overwrite(
-        Put(
-            "garden.sapcloud.io/shoots/garden-dev/dangler",
-            encode_body(shoot),
-            Header(charge={"shoots": "1"}),
-        )
+        Put("garden.sapcloud.io/shoots/garden-dev/dangler", encode_body(shoot), Header(charge={"shoots": "1"}))
     )
     await leader.corrupt(QUOTA, Header(charge=WRONG))
     context = leader.context()

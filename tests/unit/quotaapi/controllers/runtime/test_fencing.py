@@ -42,9 +42,7 @@ async def leader() -> AsyncIterator[LeaderReplica]:
         yield found
 
 
-async def test_a_leader_writes_what_touches_ledgers_and_what_does_not(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_leader_writes_what_touches_ledgers_and_what_does_not(leader: LeaderReplica) -> None:
     assert await write(leader.one, labelled(), leader.granted)
     assert await write(leader.one, None, leader.granted)
     assert await leader.charge(QUOTA) == {}

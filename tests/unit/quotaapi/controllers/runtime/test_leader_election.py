@@ -152,9 +152,7 @@ async def test_a_leader_that_stops_hands_over_before_its_lease_expires() -> None
     assert not one.leader.is_leader
 
 
-async def test_a_leader_that_was_paused_beyond_its_lease_steps_down_and_takes_part_again(
-    counted,
-) -> None:
+async def test_a_leader_that_was_paused_beyond_its_lease_steps_down_and_takes_part_again(counted) -> None:
     lessor = Lessor()
     async with running(lessor) as one:
         await until(lambda: one.working == 1)
@@ -185,12 +183,7 @@ async def test_a_leader_that_cannot_reach_etcd_steps_down_when_its_lease_expires
 async def test_a_failed_controller_is_restarted_and_the_others_continue() -> None:
     lessor = Lessor()
     leader = LeaderElector(
-        lessor,
-        lessor.confirm,
-        name="one",
-        monotonic=lessor.clock,
-        jitter=lambda: 0.5,
-        sleep=lessor.sleep,
+        lessor, lessor.confirm, name="one", monotonic=lessor.clock, jitter=lambda: 0.5, sleep=lessor.sleep
     )
     attempts = 0
 

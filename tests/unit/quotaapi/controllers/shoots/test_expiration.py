@@ -74,8 +74,7 @@ async def test_a_deletion_names_the_uid_and_the_controllers_user(monkeypatch) ->
 
 
 @pytest.mark.parametrize(
-    ("written", "stays"),
-    [({"labels": {"a": "b"}}, False), ({"annotations": {EXPIRATION: FUTURE}}, True)],
+    ("written", "stays"), [({"labels": {"a": "b"}}, False), ({"annotations": {EXPIRATION: FUTURE}}, True)]
 )
 async def test_a_write_meanwhile_saves_a_shoot_only_if_it_extends_its_life(
     monkeypatch, written: Object, stays: bool, counted

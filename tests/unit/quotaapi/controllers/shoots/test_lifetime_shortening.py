@@ -151,14 +151,10 @@ async def test_an_extension_after_the_change_of_the_quota_stays(leader: LeaderRe
     await shorten(leader)
 
     end = "2026-05-11T12:00:00Z"
-    assert await expirations(leader) == {
-        "before": end, "extended": later, "labelled": end, "new": later
-    }  # fmt: skip
+    assert await expirations(leader) == {"before": end, "extended": later, "labelled": end, "new": later}
 
 
-async def test_an_earlier_time_does_not_protect_a_shoot_from_a_shorter_lifetime(
-    leader: LeaderReplica,
-) -> None:
+async def test_an_earlier_time_does_not_protect_a_shoot_from_a_shorter_lifetime(leader: LeaderReplica) -> None:
     """Any member may set an earlier time, also one that is beyond the new lifetime."""
     await leader.one.put(aged_shoot("shoot", annotations=expiring("2026-12-01T00:00:00Z")))
     await set_lifetime(leader, 10)
@@ -186,9 +182,7 @@ async def test_of_two_lifetimes_that_arrive_together_the_shorter_counts_without_
     assert await expirations(leader) == {"shoot": "2026-05-11T12:00:00Z"}
 
 
-async def test_a_first_expiration_that_a_sponsor_sets_after_the_change_stays(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_first_expiration_that_a_sponsor_sets_after_the_change_stays(leader: LeaderReplica) -> None:
     await leader.one.put(aged_shoot("shoot"))
     await set_lifetime(leader, 10)
     await leader.one.put(aged_shoot("shoot", annotations=expiring("2027-01-01T00:00:00Z")))
@@ -198,9 +192,7 @@ async def test_a_first_expiration_that_a_sponsor_sets_after_the_change_stays(
     assert await expirations(leader) == {"shoot": "2027-01-01T00:00:00Z"}
 
 
-async def test_the_shoots_of_a_binding_get_the_lifetime_of_its_new_quota(
-    leader: LeaderReplica,
-) -> None:
+async def test_the_shoots_of_a_binding_get_the_lifetime_of_its_new_quota(leader: LeaderReplica) -> None:
     await set_lifetime(leader, 10)
     await leader.one.put(builders.a_quota(name="other", metrics={"cpu": "1000"}, days=5))
     await leader.one.put(builders.a_binding(name="another", quotas=["other"]))
@@ -216,15 +208,11 @@ async def test_the_shoots_of_a_binding_get_the_lifetime_of_its_new_quota(
     binding = "crosssecretbindings/garden-dev/binding"
     assert await work_items(leader) == [f"garden-trial/other/{binding}"]
     await shorten(leader)
-    assert await expirations(leader) == {
-        "elsewhere": "2027-01-01T00:00:00Z", "shoot": "2026-05-06T12:00:00Z"
-    }  # fmt: skip
+    assert await expirations(leader) == {"elsewhere": "2027-01-01T00:00:00Z", "shoot": "2026-05-06T12:00:00Z"}
     assert await work_items(leader) == []
 
 
-async def test_a_quota_that_the_binding_no_longer_names_shortens_nothing(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_quota_that_the_binding_no_longer_names_shortens_nothing(leader: LeaderReplica) -> None:
     await leader.one.put(aged_shoot("shoot"))
     await leader.one.put(builders.a_quota(name="other", metrics={"cpu": "1000"}, days=5))
     await leader.one.put(builders.a_binding(quotas=["other"]))
@@ -299,9 +287,7 @@ async def test_the_next_leader_finishes_the_work(leader: LeaderReplica) -> None:
     assert await work_items(leader) == []
 
 
-async def test_a_lifetime_that_is_shortened_meanwhile_is_applied_next(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_lifetime_that_is_shortened_meanwhile_is_applied_next(leader: LeaderReplica) -> None:
     await leader.one.put(aged_shoot("shoot"))
     await set_lifetime(leader, 10)
     again = [5]

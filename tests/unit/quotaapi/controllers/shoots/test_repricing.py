@@ -85,9 +85,7 @@ async def test_repricing_ignores_the_limits_of_quotas(leader: LeaderReplica) -> 
     assert await leader.violations() == []
 
 
-async def test_a_removed_machine_type_keeps_its_price(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_removed_machine_type_keeps_its_price(leader: LeaderReplica) -> None:
     workers = [builders.a_worker(name="a"), builders.a_worker(name="b", machine="large")]
     await leader.one.put(builders.a_shoot(workers=workers))
     await reprice(leader, {"large": {"cpu": "5", "gpu": "0", "memory": "16Gi"}})
@@ -120,9 +118,7 @@ async def test_a_terminating_shoot_is_charged_by_the_new_prices(leader: LeaderRe
     assert (await leader.charge(QUOTA))["cpu"] == "3"
 
 
-async def test_an_update_and_the_following_repricing_are_separate_changes(
-    leader: LeaderReplica,
-) -> None:
+async def test_an_update_and_the_following_repricing_are_separate_changes(leader: LeaderReplica) -> None:
     """The limit is overstepped by the prices alone, and the verification knows whose doing it is."""
     first = leader.backend.revision
     await leader.one.put(builders.a_shoot(workers=[builders.a_worker(maximum=5)]))
@@ -157,9 +153,7 @@ async def test_clients_can_write_shoots_during_repricing(leader: LeaderReplica, 
     assert counted("quotaapi_admission_conflicts_total") == 0
 
 
-async def test_a_deposed_leader_reprices_nothing_and_blocks_no_client(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_deposed_leader_reprices_nothing_and_blocks_no_client(leader: LeaderReplica) -> None:
     await leader.one.put(builders.a_shoot())
     await reprice(leader)
     await leader.depose()
@@ -187,9 +181,7 @@ async def test_a_changed_profile_is_noticed_by_the_watch(leader: LeaderReplica, 
     assert (await leader.charge(QUOTA))["cpu"] == "3"
 
 
-async def test_a_blocked_shoot_keeps_its_charge_and_holds_up_no_other(
-    leader: LeaderReplica,
-) -> None:
+async def test_a_blocked_shoot_keeps_its_charge_and_holds_up_no_other(leader: LeaderReplica) -> None:
     for name in ("blocked", *(f"free-{n}" for n in range(70))):
         await leader.one.put(builders.a_shoot(name=name))
     await reprice(leader)

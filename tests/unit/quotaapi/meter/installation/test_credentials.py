@@ -14,13 +14,7 @@ from apis.meta.values import Object
 from quotaapi.https.pki import LEAF
 from quotaapi.https.service_certificate import names_of
 from quotaapi.meter.installation.credentials import TOKEN_SECONDS, WebhookSecret
-from quotaapi.meter.installation.endpoints import (
-    MAX_REVIEW_BYTES,
-    Endpoints,
-    Reviewer,
-    ServingCertificate,
-    listening,
-)
+from quotaapi.meter.installation.endpoints import MAX_REVIEW_BYTES, Endpoints, Reviewer, ServingCertificate, listening
 from tests.helpers.waiting import until
 
 HOST = "127.0.0.1"

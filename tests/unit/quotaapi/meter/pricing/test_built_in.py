@@ -84,11 +84,7 @@ def test_overhead_is_added_to_requests_and_to_limits_that_are_not_zero() -> None
         ({"memory": "1Mi/2Mi"}, {"disk": "32Mi/64Mi"}, {"memory": "1Mi/2Mi", "disk": "32Mi/64Mi"}),
         ({"memory": "6Mi"}, {"memory": "3Mi/9Mi", "cpu": "2m"}, {"memory": "6Mi/9Mi", "cpu": "2m"}),
         ({"disk": "2Mi"}, {"disk": "3Mi"}, {"disk": "3Mi"}),
-        (
-            {"pages": "10Mi"},
-            {"pages": "6Mi", "hugepages-1Gi": "1Gi"},
-            {"pages": "10Mi", "hugepages-1Gi": "1Gi"},
-        ),
+        ({"pages": "10Mi"}, {"pages": "6Mi", "hugepages-1Gi": "1Gi"}, {"pages": "10Mi", "hugepages-1Gi": "1Gi"}),
     ],
 )
 def test_resources_of_the_pod_replace_those_of_its_containers(own, of_container, counted) -> None:
@@ -174,10 +170,7 @@ def test_a_deleted_pod_without_a_kubelet_is_only_counted_after_its_grace_period(
 def test_a_grace_period_that_overflows_does_not_end_the_charge() -> None:
     # kube-apiserver adds this grace period to the year 2026, and gets the year 1734.
     obj = pod(container(cpu=1))
-    obj["metadata"] |= {
-        "deletionTimestamp": "1734-09-22T00:12:43Z",
-        "deletionGracePeriodSeconds": 9_223_372_037,
-    }
+    obj["metadata"] |= {"deletionTimestamp": "1734-09-22T00:12:43Z", "deletionGracePeriodSeconds": 9_223_372_037}
 
     found = price("pods", obj, parse_rfc3339("2027-02-01T00:00:00Z").timestamp())
 
@@ -256,11 +249,7 @@ def test_the_beta_annotation_names_the_class_which_in_a_shoot_is_also_charged_as
 
     found = price("persistentvolumeclaims", claim, shoot={"spec": {}})
 
-    assert found.dynamic == {
-        "pvc.gold",
-        f"{GOLD}requests.storage",
-        f"{GOLD}persistentvolumeclaims",
-    }
+    assert found.dynamic == {"pvc.gold", f"{GOLD}requests.storage", f"{GOLD}persistentvolumeclaims"}
     assert found.usage["pvc.gold"] == found.usage["requests.storage"]
 
 

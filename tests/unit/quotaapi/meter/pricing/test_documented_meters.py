@@ -70,11 +70,7 @@ def documented(name: str) -> Object:
             },
             {"ray.io/cpu": 2.5, "ray.io/gpu": 5},
         ),
-        (
-            "deployments",
-            {"replicas": 4, "template": {"spec": POD}},
-            {"requests.cpu": 2, "requests.nvidia.com/gpu": 4},
-        ),
+        ("deployments", {"replicas": 4, "template": {"spec": POD}}, {"requests.cpu": 2, "requests.nvidia.com/gpu": 4}),
         ("references", {"planName": "s"}, {"example.com/memory": "1Gi"}),
         (
             "references",
@@ -82,7 +78,7 @@ def documented(name: str) -> Object:
             {"example.com/memory": "1Gi", "example.com/disk": "9Gi"},
         ),
     ],
-)  # fmt: skip
+)
 def test_the_examples_price_their_objects(name, spec, amounts) -> None:
     obj = {"metadata": {"namespace": "dev"}, "spec": spec}
 
@@ -125,8 +121,7 @@ def test_a_recipe_refuses_a_pod_that_would_escape_it(name: str, why: str) -> Non
 
 
 @pytest.mark.parametrize(
-    ("wanted", "current", "charged"),
-    [(None, None, []), ("", "a", ["a"]), ("a", "a", ["a"]), ("b", "a", ["a", "b"])],
+    ("wanted", "current", "charged"), [(None, None, []), ("", "a", ["a"]), ("a", "a", ["a"]), ("b", "a", ["a", "b"])]
 )
 def test_the_recipe_charges_a_volume_once_in_each_of_its_classes(wanted, current, charged) -> None:
     claim = CLAIM

@@ -93,20 +93,12 @@ def test_only_names_that_are_built_from_the_object_are_dynamic() -> None:
 @pytest.mark.parametrize(
     ("charge", "field", "facts"),
     [
-        (
-            charging("object.spec.disk.size"),
-            "metrics",
-            ["no such key", "object.spec.disk", "a.?b.orValue"],
-        ),
+        (charging("object.spec.disk.size"), "metrics", ["no such key", "object.spec.disk", "a.?b.orValue"]),
         (charging("object.spec.size * 2"), "metrics", ["quantity()"]),
         (charging("-1"), "metrics", ["a.io/x", "negative", "-1"]),
         (charging("-1", times="-1"), "times", ["times", "negative"]),
         (charging("1", times="object.spec.?missing"), "times", [".orValue(1)"]),
-        (
-            charging("item", forEach="[1, -2]"),
-            "metrics",
-            ["item 1", "forEach", "a.io/x", "negative", "-2"],
-        ),
+        (charging("item", forEach="[1, -2]"), "metrics", ["item 1", "forEach", "a.io/x", "negative", "-2"]),
         (charging("'10 GB'"), "metrics", ["10 GB", "quantity"]),
         (charging("true"), "metrics", ["number", "quantity", "bool"]),
         (charging("-1.0 / 0.0"), "metrics", ["-inf"]),
@@ -116,16 +108,8 @@ def test_only_names_that_are_built_from_the_object_are_dynamic() -> None:
         ({"metrics": "object.spec.size"}, "metrics", ["map", "amounts", "string"]),
         ({"metrics": "{object.spec.class: 1}"}, "metrics", ["'fast'", "metric"]),
         ({"metrics": "podResources(object)"}, "metrics", ["object.spec.template.spec"]),
-        (
-            charging("{'slow': 1}[object.spec.class]"),
-            "metrics",
-            ["no such key", "fast", "a[?key].orValue"],
-        ),
-        (
-            {"metrics": "podResources({'containers': [1]})"},
-            "metrics",
-            ["podResources()", "containers"],
-        ),
+        (charging("{'slow': 1}[object.spec.class]"), "metrics", ["no such key", "fast", "a[?key].orValue"]),
+        ({"metrics": "podResources({'containers': [1]})"}, "metrics", ["podResources()", "containers"]),
     ],
 )
 def test_an_error_names_the_field_the_expression_and_the_cause(charge, field, facts) -> None:
@@ -188,13 +172,9 @@ def test_a_template_requests_its_limits_unless_it_says_otherwise() -> None:
         (reading("references.plan == null ? 9 : 0", objectKind="'Other'", optional=True), 9),
         (reading("9", "'absent'"), 9),
     ],
-)  # fmt: skip
+)
 def test_references_are_found_by_name(its_meter, amount) -> None:
-    plans = (
-        plan("fast", 1, namespace="dev"),
-        plan("fast", 2, namespace="prod"),
-        plan("everywhere", 3),
-    )
+    plans = (plan("fast", 1, namespace="dev"), plan("fast", 2, namespace="prod"), plan("everywhere", 3))
 
     assert cost_of(its_meter, WIDGET, *plans) == nanos({"a.io/x": amount})
 

@@ -28,20 +28,10 @@ def claim(*users: str, device_class: str = CLASS) -> Object:
     """Returns a ResourceClaim for 4 devices. It is allocated on the node `dra` if it has users."""
     request = {"name": "gpus", "exactly": {"deviceClassName": device_class, "count": 4}}
     term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["dra"]}]}
-    allocation = {
-        "devices": {"results": [{"request": "gpus"}] * 4},
-        "nodeSelector": {"nodeSelectorTerms": [term]},
-    }
-    status = {
-        "allocation": allocation,
-        "reservedFor": [{"name": user, "uid": user} for user in users],
-    }
+    allocation = {"devices": {"results": [{"request": "gpus"}] * 4}, "nodeSelector": {"nodeSelectorTerms": [term]}}
+    status = {"allocation": allocation, "reservedFor": [{"name": user, "uid": user} for user in users]}
     return {
-        "metadata": {
-            "name": "claim",
-            "namespace": "dev",
-            "ownerReferences": [{"name": "train", "uid": "train"}],
-        },
+        "metadata": {"name": "claim", "namespace": "dev", "ownerReferences": [{"name": "train", "uid": "train"}]},
         "spec": {"devices": {"requests": [request]}},
         "status": status if users else {},
     }
@@ -77,10 +67,7 @@ def test_only_the_gpus_that_a_pod_is_charged_for_are_left_out(obj: Object, user:
     found = price(PRICED, obj, user)
 
     assert found.usage == found.running
-    assert (found.usage.get(GPU, 0), found.usage.get("cost", 0)) == (
-        gpus * 10**9,
-        gpus * 25 * 10**8,
-    )
+    assert (found.usage.get(GPU, 0), found.usage.get("cost", 0)) == (gpus * 10**9, gpus * 25 * 10**8)
     assert found.usage[CLASS + DEVICES_OF_CLASS] == 4 * 10**9
 
 
@@ -95,8 +82,7 @@ def test_an_owner_alone_proves_nothing() -> None:
 
 
 @pytest.mark.parametrize(
-    ("of_pods", "user", "cost"),
-    [([GPU_PRICE], "other", 12), ([GPU_PRICE], "train", 0), ([], "train", 12)],
+    ("of_pods", "user", "cost"), [([GPU_PRICE], "other", 12), ([GPU_PRICE], "train", 0), ([], "train", 12)]
 )
 def test_the_price_of_a_class_applies_unless_the_pod_pays(of_pods: list[Object], user: str, cost: int) -> None:
     found = price(pricer(CLASS_PRICE, prices=of_pods), claim(user), pod())

@@ -70,7 +70,7 @@ def test_groups_count_at_their_maximum_whatever_their_surge_zones_and_hibernatio
             {"storage.standard": "31Gi", "storage.premium": "1Ti"},
         ),
     ],
-)  # fmt: skip
+)
 def test_storage_has_the_class_of_the_machine_type_or_else_of_the_volume(worker, storage) -> None:
     assert cost_of(METER, shoot(worker), PROFILE) == nanos(ONE_MACHINE | storage)
 

@@ -43,10 +43,7 @@ def test_the_meter_can_give_other_weights() -> None:
 
 
 def test_a_slice_pays_either_its_own_price_or_its_share_of_a_gpu() -> None:
-    prices = [
-        {"metric": GPU, "perHour": "700"},
-        {"metric": "requests.nvidia.com/mig-1g.10gb", "perHour": "1"},
-    ]
+    prices = [{"metric": GPU, "perHour": "700"}, {"metric": "requests.nvidia.com/mig-1g.10gb", "perHour": "1"}]
     requests = {"nvidia.com/mig-1g.10gb": "7", "nvidia.com/mig-2g.20gb": "7"}
 
     found = pod_price(requests, STARTED, prices=prices)
@@ -78,28 +75,12 @@ def test_an_absurd_request_does_not_make_real_gpus_free(absent: str, amount: str
     ("requests", "weights", "whole"),
     [
         ({"amd.com/spx_nps1": "5", "amd.com/cpx_nps1": "24"}, {}, {"amd.com/gpu": 8}),
-        (
-            {"amd.com/dpx_nps2": "2", "amd.com/tpx_nps1": "3", "amd.com/qpx_nps4": "4"},
-            {},
-            {"amd.com/gpu": 3},
-        ),
+        ({"amd.com/dpx_nps2": "2", "amd.com/tpx_nps1": "3", "amd.com/qpx_nps4": "4"}, {}, {"amd.com/gpu": 3}),
         ({"amd.com/cpx_nps4": "4"}, {"amd.com/cpx_nps4": "0.25"}, {"amd.com/gpu": 1}),
-        (
-            {"amd.com/cpx_nps4": "8", "nvidia.com/gpu.shared": "2"},
-            {},
-            {"amd.com/gpu": 1, "nvidia.com/gpu": 2},
-        ),
+        ({"amd.com/cpx_nps4": "8", "nvidia.com/gpu.shared": "2"}, {}, {"amd.com/gpu": 1, "nvidia.com/gpu": 2}),
         ({"notamd.com/vgpu": "2"}, {"notamd.com/vgpu": "1"}, {"nvidia.com/gpu": 2}),
-        (
-            {"aws.amazon.com/neuroncore": "4", "aws.amazon.com/neurondevice": "1"},
-            {},
-            {"aws.amazon.com/neuron": 3},
-        ),
-        (
-            {"google.com/tpu": "4", "habana.ai/gaudi": "8"},
-            {},
-            {"google.com/tpu": 4, "habana.ai/gaudi": 8},
-        ),
+        ({"aws.amazon.com/neuroncore": "4", "aws.amazon.com/neurondevice": "1"}, {}, {"aws.amazon.com/neuron": 3}),
+        ({"google.com/tpu": "4", "habana.ai/gaudi": "8"}, {}, {"google.com/tpu": 4, "habana.ai/gaudi": 8}),
     ],
 )
 def test_each_vendors_devices_are_counted_although_nothing_names_them(requests, weights, whole) -> None:
@@ -113,10 +94,6 @@ def test_the_price_of_a_slice_only_replaces_that_of_its_own_vendor() -> None:
     per_hour = {GPU: "1000", "requests.amd.com/gpu": "100", "requests.amd.com/cpx_nps1": "1"}
     prices = [{"metric": metric, "perHour": rate} for metric, rate in per_hour.items()]
 
-    found = pod_price(
-        {"nvidia.com/gpu": "1", "amd.com/spx_nps1": "2", "amd.com/cpx_nps1": "8"},
-        STARTED,
-        prices=prices,
-    )
+    found = pod_price({"nvidia.com/gpu": "1", "amd.com/spx_nps1": "2", "amd.com/cpx_nps1": "8"}, STARTED, prices=prices)
 
     assert found.running["cost"] == 1208 * 10**9

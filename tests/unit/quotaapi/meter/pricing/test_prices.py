@@ -92,8 +92,7 @@ def test_inside_a_shoot_the_machines_are_not_billed_twice(name: str, has_cost: b
 
 
 @pytest.mark.parametrize(
-    ("device_class", "is_built_in"),
-    [("gpu.nvidia.com", True), ("gpu.amd.com", True), ("gpu.invented.example", False)],
+    ("device_class", "is_built_in"), [("gpu.nvidia.com", True), ("gpu.amd.com", True), ("gpu.invented.example", False)]
 )
 def test_the_common_gpus_of_resource_claims_are_spent_although_nothing_names_them(
     device_class: str, is_built_in: bool

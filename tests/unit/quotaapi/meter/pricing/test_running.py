@@ -95,11 +95,7 @@ def test_a_gated_pod_is_charged_only_its_count() -> None:
 @pytest.mark.parametrize(("phase", "spent"), [("Pending", None), ("Lost", None), ("Bound", "5Gi")])
 def test_a_volume_claim_spends_its_capacity_while_it_is_bound(phase: str, spent: str) -> None:
     spec = {"resources": {"requests": {"storage": "1Gi"}}}
-    claim = {
-        "metadata": {},
-        "spec": spec,
-        "status": {"phase": phase, "capacity": {"storage": "5Gi"}},
-    }
+    claim = {"metadata": {}, "spec": spec, "status": {"phase": phase, "capacity": {"storage": "5Gi"}}}
 
     found = price("persistentvolumeclaims", claim)
 

@@ -66,7 +66,7 @@ def two_machines(provider: str, machine: Object, capacity: Object) -> dict[str, 
         ("Azure", {"vmSize": "Standard_D2s_v3"}, {}, (4, "16Gi")),
         ("VSphere", {"numCPUs": 3, "memoryMiB": 4096}, {}, (6, "8Gi")),
     ],
-)  # fmt: skip
+)
 def test_a_machine_has_the_largest_size_that_is_known(provider, machine, capacity, amounts) -> None:
     expected = {"machines": 2, **dict(zip(("cpu", "memory", "gpu"), amounts, strict=False))}
 
@@ -151,7 +151,7 @@ def test_a_machine_of_unknown_size_has_no_price() -> None:
         ({"resources": {"limits": {"cpu": 4, "memory": "2Gi"}}}, {"cpu": 4, "memory": "2Gi"}),
         ({"devices": {"hostDevices": [{}, {}]}}, {"cpu": 1, "kubevirt.io/host-devices": 2}),
     ],
-)  # fmt: skip
+)
 def test_a_virtual_machine_costs_the_same_with_and_without_an_instance(domain, amounts) -> None:
     machines, instances = (METERS[f"virtualmachine{s}.kubevirt.io"] for s in ("s", "instances"))
     metadata = {"name": "vm", "ownerReferences": [{"kind": "VirtualMachine", "name": "vm"}]}
@@ -205,12 +205,12 @@ def test_an_instance_pays_for_the_size_of_a_tenants_own_instancetype() -> None:
 @pytest.mark.parametrize(
     ("kind", "cpu"),
     [({}, 8), ({"kind": "VirtualMachineClusterInstancetype"}, 8), ({"kind": "virtualmachineinstancetypes"}, 1)],
-)  # fmt: skip
+)
 def test_an_instancetype_is_that_of_the_cluster_unless_the_kind_says_otherwise(kind, cpu) -> None:
     types = (
         {"kind": f"VirtualMachine{scope}Instancetype", "metadata": where, "spec": {"cpu": {"guest": n}}}
         for scope, where, n in (("Cluster", {"name": "t"}, 8), ("", {"namespace": "dev", "name": "t"}, 2))
-    )  # fmt: skip
+    )
     spec = {"instancetype": {"name": "t", **kind}, "template": {"spec": {}}}
     machine = {"metadata": {"namespace": "dev"}, "spec": spec}
 

@@ -179,8 +179,14 @@ async def test_its_row_shows_how_much_is_left(served: Served) -> None:
     row = cells(APPLIED_QUOTA, await get(served, ONE, PER_NAMESPACE), NO_HEADER, now=NOW)
 
     assert row[:7] == [
-        PER_NAMESPACE, "garden-trial/project", "project", "6/10 CPUs", "cpu: 6/10, gpu: 0/0", "60%", "cpu: 4, gpu: 0",
-    ]  # fmt: skip
+        PER_NAMESPACE,
+        "garden-trial/project",
+        "project",
+        "6/10 CPUs",
+        "cpu: 6/10, gpu: 0/0",
+        "60%",
+        "cpu: 4, gpu: 0",
+    ]
 
 
 async def test_other_verbs_are_not_allowed(served: Served) -> None:

@@ -152,9 +152,7 @@ async def test_a_question_without_a_shoot_is_invalid(reviews: Reviews, question:
     assert refused.value.code == 422
 
 
-async def test_unknown_fields_of_the_question_are_reported_as_for_every_create(
-    reviews: Reviews,
-) -> None:
+async def test_unknown_fields_of_the_question_are_reported_as_for_every_create(reviews: Reviews) -> None:
     written = await reviews.create(shoot("new", machines=1), extra=1)
     assert written.warnings == ('unknown field "extra"',)
 
@@ -163,9 +161,7 @@ async def test_unknown_fields_of_the_question_are_reported_as_for_every_create(
     assert refused.value.code == 400
 
 
-async def test_unknown_fields_of_the_shoot_are_refused_as_its_write_would_be(
-    reviews: Reviews,
-) -> None:
+async def test_unknown_fields_of_the_shoot_are_refused_as_its_write_would_be(reviews: Reviews) -> None:
     status = await reviews.answer(shoot("new", machines=1) | {"extra": 1}, validation="Strict")
 
     assert status["allowed"] is False

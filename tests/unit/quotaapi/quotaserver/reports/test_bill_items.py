@@ -45,13 +45,7 @@ async def test_each_scope_has_its_own_items_and_the_rest_is_other(world: World, 
     assert costs(research) == [("Memory", "0"), (gpus, "192"), ("Other", "288")]
     assert costs(speech) == [(gpus, "96"), ("Other", "192")]
     assert [row.get("item") for row in research["rows"]] == [
-        {
-            "metric": "requests.memory",
-            "cluster": "east",
-            "quantity": "48",
-            "unit": "GiB hours",
-            "unitPrice": "0.00",
-        },
+        {"metric": "requests.memory", "cluster": "east", "quantity": "48", "unit": "GiB hours", "unitPrice": "0.00"},
         {
             "metric": GPU,
             "cluster": "east",
@@ -62,11 +56,7 @@ async def test_each_scope_has_its_own_items_and_the_rest_is_other(world: World, 
         },
         None,
     ]
-    assert costs(await world.bill("groupBy=cluster")) == [
-        ("", "10848"),
-        ("east", "192"),
-        ("west", "288"),
-    ]
+    assert costs(await world.bill("groupBy=cluster")) == [("", "10848"), ("east", "192"), ("west", "288")]
     assert company["total"] == (await world.bill())["total"]
     assert (BILL.schema.prune(company), BILL.schema.validate(company)) == ([], [])
 
@@ -123,38 +113,26 @@ async def test_items_count_towards_the_memory_of_their_namespace(world: World) -
 async def test_what_is_free_is_listed_even_if_nothing_has_a_cost(world: World, later) -> None:
     await world.create_namespace("lab", "")
     await world.have(
-        a_priced_profile(small="0", gp2="0"),
-        a_binding(namespace="lab", quotas=[]),
-        a_shoot("dev", 1, namespace="lab"),
+        a_priced_profile(small="0", gp2="0"), a_binding(namespace="lab", quotas=[]), a_shoot("dev", 1, namespace="lab")
     )
     await later(1)
 
     bill = await world.bill("groupBy=item", within="lab")
 
-    assert [(row["item"]["quantity"], row["roundedCost"]) for row in bill["rows"]] == [
-        ("24", "0.00"),
-        ("240", "0.00"),
-    ]
+    assert [(row["item"]["quantity"], row["roundedCost"]) for row in bill["rows"]] == [("24", "0.00"), ("240", "0.00")]
     assert bill["total"]["roundedCost"] == "0.00"
 
 
 async def test_a_quota_with_bindings_does_not_see_the_items_of_the_namespace(world: World, later) -> None:
     profile = a_priced_profile(small="1", gp2="0.01")
     await world.have(
-        profile,
-        a_quota(),
-        a_binding(namespace="loose", quotas=["quota"]),
-        a_shoot("dev", 2, namespace="loose"),
+        profile, a_quota(), a_binding(namespace="loose", quotas=["quota"]), a_shoot("dev", 2, namespace="loose")
     )
     await later(1)
 
     own = await world.bill("groupBy=item", within="loose")
 
-    assert costs(own) == [
-        ("Machines of type small", "48"),
-        ("Volumes of type gp2", "4.8"),
-        ("Other", "2400"),
-    ]
+    assert costs(own) == [("Machines of type small", "48"), ("Volumes of type gp2", "4.8"), ("Other", "2400")]
     assert "bindings" not in str(own["warnings"])
     for group_by, name in (("item", "Other"), ("cluster", "")):
         bound = await world.bill(f"groupBy={group_by}", quota="garden-trial/quota")

@@ -26,12 +26,7 @@ async def test_every_grouping_has_all_spending(world: World, later) -> None:
 
     assert costs(by_namespace) == [*(("loose", "9600"), ("shop", "960"), ("speech", "192"), ("vision", "96"))]
     assert costs(by_label) == [("", "9600"), ("research", "288"), ("sales", "960")]
-    assert costs(by_quota) == [
-        ("", "9600"),
-        ("leads/vision", "96"),
-        (RESEARCH, "288"),
-        ("platform/sales", "960"),
-    ]
+    assert costs(by_quota) == [("", "9600"), ("leads/vision", "96"), (RESEARCH, "288"), ("platform/sales", "960")]
     assert by_namespace["total"] == by_label["total"]
     assert by_label["total"] == {"spent": {"cost": "10848"}, "roundedCost": "10848.00", "correctionCount": 0}
     assert by_namespace["rows"][3]["labels"] == {"department": "research", "team": "vision"}
@@ -39,8 +34,7 @@ async def test_every_grouping_has_all_spending(world: World, later) -> None:
 
 
 @pytest.mark.parametrize(
-    ("label", "namespaces"),
-    [("team=vision", ["shop", "vision"]), ("team=", ["loose", "speech"]), ("team=other", [])],
+    ("label", "namespaces"), [("team=vision", ["shop", "vision"]), ("team=", ["loose", "speech"]), ("team=other", [])]
 )
 async def test_a_label_selects_the_namespaces_of_one_row(
     world: World, later, label: str, namespaces: list[str]
@@ -159,10 +153,7 @@ async def test_a_quota_with_bindings_has_its_own_share_and_enters_no_total(world
     assert costs(await world.bill("namespace=shop")) == [("shop", "1200"), ("shop", "-1")]
     assert costs(await world.bill(named)) == [("shop", "240"), ("shop", "-1")]
     assert costs(await world.bill(named, within="shop")) == [("shop", "240"), ("shop", "-1")]
-    assert costs(await world.bill(f"{named}&groupBy=label:department")) == [
-        ("sales", "240"),
-        ("sales", "-1"),
-    ]
+    assert costs(await world.bill(f"{named}&groupBy=label:department")) == [("sales", "240"), ("sales", "-1")]
     assert costs(await world.quota_bill("garden-trial/trial")) == [("shop", "240"), ("shop", "-1")]
     for within in ("", "shop"):
         by_quota = await world.bill("groupBy=quota", within=within)

@@ -76,9 +76,7 @@ async def admits(world: World, namespace: str, binding: str | None = None) -> bo
     return True
 
 
-async def test_a_credit_for_last_month_leaves_it_closed_and_goes_to_its_owners(
-    world: World,
-) -> None:
+async def test_a_credit_for_last_month_leaves_it_closed_and_goes_to_its_owners(world: World) -> None:
     await world.have(budgeted("a"), budgeted("b"))
     await spend(world, "shop", "10", "a", hours=48)
     world.wait(days=3)
@@ -105,9 +103,7 @@ async def test_a_credit_for_last_month_leaves_it_closed_and_goes_to_its_owners(
     assert (await world.bill(FEBRUARY, quota="garden-trial/b"))["rows"] == []
 
 
-async def test_credits_for_a_month_and_for_its_days_share_the_remaining_spending(
-    world: World,
-) -> None:
+async def test_credits_for_a_month_and_for_its_days_share_the_remaining_spending(world: World) -> None:
     await spend(world, "shop", "10", "a", hours=48)
     await create(world, "day", terms("-100"))
 
@@ -117,9 +113,7 @@ async def test_credits_for_a_month_and_for_its_days_share_the_remaining_spending
     await create(world, "rest", terms("-10", "2026-01-30"))
 
 
-async def test_a_credit_for_the_day_of_a_move_warns(
-    world: World,
-) -> None:
+async def test_a_credit_for_the_day_of_a_move_warns(world: World) -> None:
     await world.have(budgeted("a"))
     await world.create_namespace("shop", "1", team="a")
     world.wait(days=1)
@@ -142,9 +136,7 @@ async def test_a_budget_changes_only_if_its_period_contains_the_whole_month(
     assert bool(status["warnings"]) != changes
 
 
-async def test_after_a_move_the_dry_run_shows_the_wrong_budget_and_the_right_one_can_be_named(
-    world: World,
-) -> None:
+async def test_after_a_move_the_dry_run_shows_the_wrong_budget_and_the_right_one_can_be_named(world: World) -> None:
     await world.have(budgeted("a"), budgeted("b"))
     await world.create_namespace("stays", "", team="a")
     await spend(world, "shop", "1000", "a")
@@ -216,15 +208,12 @@ async def test_a_quota_with_bindings_is_corrected_like_the_bill(world: World, sc
         assert bill["total"]["spent"] == {"cost": "10"}
 
 
-async def test_a_quota_with_bindings_is_credited_at_most_what_the_namespace_spent_under_it(
-    world: World,
-) -> None:
+async def test_a_quota_with_bindings_is_credited_at_most_what_the_namespace_spent_under_it(world: World) -> None:
     await world.have(budgeted("trial", scope="secret", selects=False))
     for namespace, cost in (("shop", "5"), ("other", "70")):
         await world.create_namespace(namespace, "1000")
         await world.have(
-            a_binding(namespace=namespace, quotas=["trial"]),
-            a_claim("bound", {"cost": cost}, namespace=namespace),
+            a_binding(namespace=namespace, quotas=["trial"]), a_claim("bound", {"cost": cost}, namespace=namespace)
         )
     world.wait(hours=1)
 

@@ -48,13 +48,7 @@ async def test_trouble_in_one_namespace_only_warns_in_the_reports_that_cover_it(
         uncounted_by_quota=quotas,
         clusters_under=lambda quota, _namespace: {"west"} if quota in quotas else set(),
     )
-    scopes = [
-        {},
-        {"within": "shop"},
-        {"quota": "platform/sales"},
-        {"within": "vision"},
-        {"quota": RESEARCH},
-    ]
+    scopes = [{}, {"within": "shop"}, {"quota": "platform/sales"}, {"within": "vision"}, {"quota": RESEARCH}]
 
     with patch.object(MeteredClusterReader, "metering", return_value=metering):
         reports = [await world.usage(**scope) for scope in scopes]
@@ -68,9 +62,7 @@ async def test_selectors_apply_to_the_bill_as_to_any_object(world: World, select
     assert not (await world.read("bills", selector, quota=RESEARCH)).records
 
 
-async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_reports_namespaces(
-    world: World,
-) -> None:
+async def test_objects_are_grouped_with_or_without_a_quota_and_only_in_the_reports_namespaces(world: World) -> None:
     for namespace, cpus in (("vision", "1"), ("loose", "3"), ("speech", "2")):
         reference = {"resource": "pods", "name": "train", "workload": "Job/train"}
         await world.have(a_claim("train", {"cpu": cpus}, namespace=namespace, binding=None, objectRef=reference))

@@ -17,10 +17,7 @@ OF_OBJECTS = ("workload", "creator", "object", "object-label:app")
 async def everything(world: World, parameters: str = "", **scope: str) -> list[Object]:
     """Returns all pages of the bill and the usage report, in every grouping."""
     found = []
-    for plural, groupings in (
-        ("bills", (*OF_NAMESPACES, "workload")),
-        ("usagereports", OF_NAMESPACES + OF_OBJECTS),
-    ):
+    for plural, groupings in (("bills", (*OF_NAMESPACES, "workload")), ("usagereports", OF_NAMESPACES + OF_OBJECTS)):
         for grouping in groupings:
             found += await world.pages(plural, f"groupBy={grouping}&limit=1&{parameters}", **scope)
     for report in found:
@@ -61,12 +58,7 @@ async def test_a_namespace_sees_only_its_own_share_of_its_quotas(world: World) -
 async def test_last_months_bill_of_a_department_is_its_own_after_the_companys(world: World, later) -> None:
     await later(4)
 
-    scopes: list[dict[str, str]] = [
-        {},
-        {"quota": RESEARCH},
-        {"quota": "platform/sales"},
-        {"within": "vision"},
-    ]
+    scopes: list[dict[str, str]] = [{}, {"quota": RESEARCH}, {"quota": "platform/sales"}, {"within": "vision"}]
     bills = [await world.bill("to=2026-01-31", **scope) for scope in scopes]
 
     assert [bill["total"]["spent"]["cost"] for bill in bills] == ["6780", "180", "600", "60"]
@@ -131,10 +123,7 @@ async def test_a_namespace_that_changes_departments_takes_no_past_day_along(worl
 
     assert costs(joined) == [("shop", "360")]
     assert not re.search("sales|hidden", str(joined))
-    assert (costs(left), (await world.usage(quota="platform/sales"))["rows"]) == (
-        [("shop", "360"), ("shop", "-1")],
-        [],
-    )
+    assert (costs(left), (await world.usage(quota="platform/sales"))["rows"]) == ([("shop", "360"), ("shop", "-1")], [])
 
 
 async def test_a_recreated_namespace_reveals_nothing_of_its_predecessor(world: World, later) -> None:

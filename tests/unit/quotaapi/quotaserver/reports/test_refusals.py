@@ -30,14 +30,7 @@ AUDIT = "finance/audit"
 def a_selecting(name: str, metrics: Mapping[str, str], parent: str | None = None) -> Object:
     namespace, short_name = name.split("/")
     labels = {short_name: "yes"}
-    return a_quota(
-        name=short_name,
-        namespace=namespace,
-        scope="shared",
-        metrics=metrics,
-        selects=labels,
-        parent=parent,
-    )
+    return a_quota(name=short_name, namespace=namespace, scope="shared", metrics=metrics, selects=labels, parent=parent)
 
 
 def a_pod(name: str, namespace: str, workload: str = "Job/train", **metrics: str) -> Object:
@@ -53,9 +46,7 @@ async def world() -> AsyncIterator[World]:
         audit = a_selecting(AUDIT, {"cpu": "2"})
         audit["spec"]["action"] = "Warn"
         await made.have(
-            a_selecting(RESEARCH, {"cpu": "10"}),
-            a_selecting(VISION, {"cpu": "4", "gpu": "1"}, RESEARCH),
-            audit,
+            a_selecting(RESEARCH, {"cpu": "10"}), a_selecting(VISION, {"cpu": "4", "gpu": "1"}, RESEARCH), audit
         )
         await made.create_namespace("vision", "", research="yes", vision="yes", audit="yes")
         await made.create_namespace("speech", "", research="yes")
@@ -190,9 +181,7 @@ async def test_a_batch_that_is_evaluated_again_counts_once(world: World) -> None
     assert fields(await listed(world), "count") == [(1,)]
 
 
-async def test_a_claim_that_a_warning_meter_will_admit_is_recorded_as_a_warning(
-    world: World,
-) -> None:
+async def test_a_claim_that_a_warning_meter_will_admit_is_recorded_as_a_warning(world: World) -> None:
     await world.have(a_meter(action="Warn"))
     unmetered = a_claim("db", {"cpu": "5"}, namespace="vision", binding=None)
 
@@ -333,17 +322,10 @@ async def test_the_counter_has_a_series_for_each_quota_that_exists(world: World)
     (family,) = world.registry.recorder.metrics()
 
     values = {(s.labels["quota"], s.labels["action"]): s.value for s in family.samples}
-    assert values == {
-        ("audit", "Deny"): 0,
-        ("audit", "Warn"): 1,
-        ("research", "Deny"): 1,
-        ("research", "Warn"): 0,
-    }
+    assert values == {("audit", "Deny"): 0, ("audit", "Warn"): 1, ("research", "Deny"): 1, ("research", "Warn"): 0}
 
 
-async def test_a_round_stops_at_its_size_limit_and_the_next_one_serves_the_others_first(
-    world: World,
-) -> None:
+async def test_a_round_stops_at_its_size_limit_and_the_next_one_serves_the_others_first(world: World) -> None:
     recorder = world.registry.recorder
     written = []
     for _ in range(3):

@@ -71,11 +71,7 @@ async def test_groups_are_ranked_by_running_amounts_and_add_up_to_their_total(
     parts = [*found["rows"], found["remainder"]]
     total = found["total"]
     assert [part.get("name") for part in parts] == ["lab/Job/c", "lab/Job/b", None]
-    assert [(part["runningCount"], part["pendingCount"]) for part in parts] == [
-        (1, 0),
-        (1, 1),
-        (1, 1),
-    ]
+    assert [(part["runningCount"], part["pendingCount"]) for part in parts] == [(1, 0), (1, 1), (1, 1)]
     assert (total["running"]["cost"], total["pending"]["cost"]) == ("10", "104")
     assert (found["remainder"]["rowCount"], total["rowCount"]) == (2, 4)
     for field in AMOUNTS:
@@ -156,12 +152,6 @@ async def test_every_grouping_is_valid_and_has_the_same_total(world: World, scop
 
         assert (USAGE_REPORT.schema.prune(report), USAGE_REPORT.schema.validate(report)) == ([], [])
         assert [report["total"][field]["requests.cpu"] for field in AMOUNTS] == ["114", "10", "104"]
-        assert cells(USAGE_REPORT, report, None, now=world.now)[1:] == [
-            "0",
-            "0",
-            "10",
-            "0 GiB",
-            "10.00",
-        ]
+        assert cells(USAGE_REPORT, report, None, now=world.now)[1:] == ["0", "0", "10", "0 GiB", "10.00"]
         for field in AMOUNTS:
             assert sum_of(report["rows"], field) == decode(report["total"][field])

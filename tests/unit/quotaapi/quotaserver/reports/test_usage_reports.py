@@ -48,10 +48,7 @@ async def test_a_namespace_that_has_left_stays_only_in_the_bill(world: World) ->
 
     (stayed,) = (await world.usage(quota=QUOTA))["rows"]
 
-    assert (stayed["used"]["cost"], stayed["appliedQuota"]["status"]["left"]) == (
-        "1",
-        {"cpu": "16"},
-    )
+    assert (stayed["used"]["cost"], stayed["appliedQuota"]["status"]["left"]) == ("1", {"cpu": "16"})
     assert costs(await world.quota_bill(QUOTA, to="2026-01-31")) == [(ONE, "1"), (TWO, "60")]
     assert (await world.usage(f"quota={QUOTA}", within=ONE))["rows"] == []
 
@@ -66,9 +63,7 @@ async def test_a_namespace_has_a_row_for_a_quota_that_it_does_not_use_yet(world:
     assert row["appliedQuota"]["metadata"]["name"] == usage_name("garden-trial", name)
 
 
-async def test_a_namespace_that_has_deleted_everything_still_has_its_budget_spent(
-    world: World,
-) -> None:
+async def test_a_namespace_that_has_deleted_everything_still_has_its_budget_spent(world: World) -> None:
     quota = a_quota(name="trial", scope="project")
     quota["spec"]["budget"] = {"metrics": {"machines": "2"}}
     binding = a_binding(namespace="garden-idle", quotas=["trial"])
@@ -83,9 +78,7 @@ async def test_a_namespace_that_has_deleted_everything_still_has_its_budget_spen
     assert (idle["used"], budget["spent"], budget["state"]) == ({}, "3", "Exhausted")
 
 
-async def test_only_what_is_charged_on_the_quota_is_revealed_and_no_more_of_it(
-    world: World,
-) -> None:
+async def test_only_what_is_charged_on_the_quota_is_revealed_and_no_more_of_it(world: World) -> None:
     private = a_shoot("expiring", namespace=ONE)
     private["metadata"]["annotations"] = {EXPIRATION: "2026-02-01T00:00:00Z", "note": "private"}
     await world.have(
@@ -115,9 +108,7 @@ async def test_only_what_is_charged_on_the_quota_is_revealed_and_no_more_of_it(
         assert names(await objects(world, f"objectFieldSelector={selector}")) == expected
 
 
-async def test_a_quota_with_a_selector_reports_on_everything_in_its_namespaces(
-    world: World,
-) -> None:
+async def test_a_quota_with_a_selector_reports_on_everything_in_its_namespaces(world: World) -> None:
     team = a_quota(name="team", scope="shared", selects={"team": "blue"})
     world.registry.namespaces.put("ci", {"team": "blue"})
     await world.have(team, a_claim(metrics={"pods": "3"}, namespace="ci", binding=None))
@@ -125,10 +116,7 @@ async def test_a_quota_with_a_selector_reports_on_everything_in_its_namespaces(
     (row,) = (await world.usage(quota="garden-trial/team"))["rows"]
 
     assert (row["name"], row["running"]["pods"], "bindings" in row) == ("ci", "3", False)
-    assert (row["labels"], row["quotaRefs"]) == (
-        {"team": "blue"},
-        [{"namespace": "garden-trial", "name": "team"}],
-    )
+    assert (row["labels"], row["quotaRefs"]) == ({"team": "blue"}, [{"namespace": "garden-trial", "name": "team"}])
     assert names(await objects(world, quota="garden-trial/team")) == ["ci/claim"]
 
 
@@ -162,11 +150,7 @@ async def test_the_requests_of_a_quota_have_pages_and_a_filter(world: World) -> 
 
 @pytest.mark.parametrize("limit", ["1", "500"])
 async def test_objects_and_groups_are_sorted_over_all_namespaces_and_pages(world: World, limit: str) -> None:
-    for name, namespace, cpu, team in (
-        ("a", ONE, "3", "x"),
-        ("b", TWO, "96", ""),
-        ("c", TWO, "500m", "x"),
-    ):
+    for name, namespace, cpu, team in (("a", ONE, "3", "x"), ("b", TWO, "96", ""), ("c", TWO, "500m", "x")):
         ref = {"workload": "Job/train", "labels": {"team": team}}
         await world.have(a_claim(name, {"requests.cpu": cpu}, namespace=namespace, objectRef=ref))
 
@@ -176,22 +160,13 @@ async def test_objects_and_groups_are_sorted_over_all_namespaces_and_pages(world
 
     largest = await objects(world, f"sortBy=cpu&limit={limit}")
 
-    assert names(largest) == [
-        f"{TWO}/b",
-        f"{TWO}/shoot",
-        f"{ONE}/a",
-        f"{ONE}/shoot",
-        f"{TWO}/c",
-    ]
+    assert names(largest) == [f"{TWO}/b", f"{TWO}/shoot", f"{ONE}/a", f"{ONE}/shoot", f"{TWO}/c"]
     assert await groups("workload", "sortBy=cpu") == [
         (f"{TWO}/Job/train", 2, "96.5"),
         ("", 2, None),
         (f"{ONE}/Job/train", 1, "3"),
     ]
-    assert await groups("object-label:team", "objectFieldSelector=kind=QuotaClaim") == [
-        ("", 1, "96"),
-        ("x", 2, "3.5"),
-    ]
+    assert await groups("object-label:team", "objectFieldSelector=kind=QuotaClaim") == [("", 1, "96"), ("x", 2, "3.5")]
     assert await groups("object-label:team", f"namespace={ONE}") == [("", 1, None), ("x", 1, "3")]
 
 
@@ -260,13 +235,7 @@ async def test_every_quota_is_one_row_and_so_are_the_namespaces_without_one(worl
     ]
     assert report["total"]["used"]["cost"] == "8.5"
     assert report["rows"][1]["limits"] == [
-        {
-            "metric": "cpu",
-            "hard": "60",
-            "hardPerNamespace": "20",
-            "used": "6",
-            "state": "BelowThreshold",
-        }
+        {"metric": "cpu", "hard": "60", "hardPerNamespace": "20", "used": "6", "state": "BelowThreshold"}
     ]
     assert [row["name"] for row in (await world.usage(f"groupBy=quota&namespace={ONE}"))["rows"]] == [QUOTA]
 
@@ -285,11 +254,7 @@ async def test_a_quotas_row_has_the_current_state_of_its_limits_and_budgets(
 
     limit, budget = row["limits"]
     assert limit == {"metric": "cost", "hard": hard, "used": "2", "state": state}
-    assert (budget["period"], budget["spent"], budget["exhaustionTime"]) == (
-        "Month",
-        "12",
-        "2026-01-30T12:00:00Z",
-    )
+    assert (budget["period"], budget["spent"], budget["exhaustionTime"]) == ("Month", "12", "2026-01-30T12:00:00Z")
 
 
 async def test_replicas_add_up_by_cluster_as_they_do_one_by_one(world: World) -> None:

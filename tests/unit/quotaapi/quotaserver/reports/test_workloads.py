@@ -67,9 +67,7 @@ def revisions(world: World) -> dict[str, int]:
     return {key: record.mod_revision for key, record in records.items() if key.startswith(WORKLOADS)}
 
 
-async def test_todays_bill_names_running_and_deleted_workloads_and_their_owners(
-    world: World,
-) -> None:
+async def test_todays_bill_names_running_and_deleted_workloads_and_their_owners(world: World) -> None:
     bare = {"resource": "pods", "name": "debug"}
     pending = a_job_claim("pending", "1000")
     pending["spec"]["objectRef"]["cluster"] = "east"
@@ -85,12 +83,7 @@ async def test_todays_bill_names_running_and_deleted_workloads_and_their_owners(
     bill = await world.bill(f"{BY_WORKLOAD}&metrics=")
     unlisted = await world.bill("groupBy=object-label:invented")
 
-    assert costs(bill) == [
-        ("", "12"),
-        ("lab/Job/train", "20"),
-        ("lab/Pod/debug", "6"),
-        ("shop/Job/serve", "3"),
-    ]
+    assert costs(bill) == [("", "12"), ("lab/Job/train", "20"), ("lab/Pod/debug", "6"), ("shop/Job/serve", "3")]
     assert bill["total"]["spent"] == {"cost": "41"}
     assert bill["objectLabels"] == ["owner"]
     assert costs(await world.bill(BY_OWNER)) == [("", "18"), ("ada", "23")]
@@ -105,9 +98,7 @@ async def test_a_question_that_workloads_cannot_answer_is_refused(world: World, 
         await world.bill(parameters)
 
 
-async def test_the_most_expensive_workloads_of_each_day_equal_an_independent_sum(
-    world: World,
-) -> None:
+async def test_the_most_expensive_workloads_of_each_day_equal_an_independent_sum(world: World) -> None:
     chance = random.Random(1)
     running: dict[str, tuple[str, int]] = {}
     expected = Counter[tuple[str, str]]()

@@ -10,12 +10,7 @@ from apis.meta.storage.record import Record, encode_body
 from apis.meta.table import IncludeObject
 from quotaapi.apiserver.endpoints.request.negotiation import Representation, Shape
 from quotaapi.apiserver.endpoints.response.transform import Tables
-from quotaapi.apiserver.endpoints.watch.encoder import (
-    LineCache,
-    WatchEncoder,
-    event_type,
-    visible_changes,
-)
+from quotaapi.apiserver.endpoints.watch.encoder import LineCache, WatchEncoder, event_type, visible_changes
 from storage.interface import Event, Facts, Predicate
 
 IN = Facts(labels={"on": "1"})
@@ -69,8 +64,7 @@ def test_an_event_is_what_it_is_to_the_selection(previous, facts, expected) -> N
 
 
 @pytest.mark.parametrize(
-    ("previous", "facts", "expected"),
-    [(None, OUT, "ADDED"), (OUT, IN, "MODIFIED"), (OUT, None, "DELETED")],
+    ("previous", "facts", "expected"), [(None, OUT, "ADDED"), (OUT, IN, "MODIFIED"), (OUT, None, "DELETED")]
 )
 def test_without_a_selector_every_event_counts(previous, facts, expected) -> None:
     assert event_type(Event(a_record(5), facts, previous), None) == expected
@@ -177,9 +171,6 @@ def test_the_bookmark_that_ends_the_initial_events_says_so() -> None:
         "object": {
             "kind": "Quota",
             "apiVersion": "garden.sapcloud.io/v1beta1",
-            "metadata": {
-                "resourceVersion": "7999",
-                "annotations": {"k8s.io/initial-events-end": "true"},
-            },
+            "metadata": {"resourceVersion": "7999", "annotations": {"k8s.io/initial-events-end": "true"}},
         },
     }

@@ -8,13 +8,7 @@ from hypothesis import strategies as st
 
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
-from quotaapi.apiserver.observability.audit.policy import (
-    GroupResources,
-    Level,
-    Recording,
-    Rule,
-    evaluator,
-)
+from quotaapi.apiserver.observability.audit.policy import GroupResources, Level, Recording, Rule, evaluator
 
 GROUP = "example.com"
 
@@ -28,9 +22,7 @@ def request(
     verb: str = "get",
     path: str = "/apis",
 ) -> RequestInfo:
-    return RequestInfo(
-        "GET", path, "", verb, resource, namespace, name, subresource, group=GROUP
-    )  # fmt: skip
+    return RequestInfo("GET", path, "", verb, resource, namespace, name, subresource, group=GROUP)
 
 
 ANN = UserInfo("ann", ("admins", "system:authenticated"))
@@ -42,9 +34,7 @@ _few = {
     "namespaces": st.frozensets(st.sampled_from(["dev", ""]), max_size=2),
 }
 _rules = st.builds(
-    Rule,
-    st.builds(Recording, st.sampled_from(Level), st.frozensets(st.text(max_size=2), max_size=2)),
-    **_few,
+    Rule, st.builds(Recording, st.sampled_from(Level), st.frozensets(st.text(max_size=2), max_size=2)), **_few
 )
 _requests = st.builds(
     request,
@@ -53,9 +43,7 @@ _requests = st.builds(
     verb=st.sampled_from(["get", "create", "list"]),
 )
 _users = st.builds(
-    UserInfo,
-    st.sampled_from(["ann", "cleo"]),
-    st.lists(st.sampled_from(["admins", "others"]), max_size=2).map(tuple),
+    UserInfo, st.sampled_from(["ann", "cleo"]), st.lists(st.sampled_from(["admins", "others"]), max_size=2).map(tuple)
 )
 
 

@@ -44,10 +44,7 @@ rules:
             one({"dev"}),
             (GroupResources("example.com", ("shoots",), one({"one"})),),
         ),
-        Rule(
-            Recording(Level.METADATA, one({"RequestReceived"}), omit_managed_fields=True),
-            paths=("/metrics",),
-        ),
+        Rule(Recording(Level.METADATA, one({"RequestReceived"}), omit_managed_fields=True), paths=("/metrics",)),
     ]
 
 
@@ -60,20 +57,11 @@ rules:
         (f"{HEAD}rules: []", "at least 1 items"),
         (f"{HEAD}rules: [{{}}]", r"rules\[0\].level: Required value"),
         (f"{HEAD}rules: [{{level: metadata}}]", 'Unsupported value: "metadata"'),
-        (
-            f"{HEAD}rules: [{{level: None, namespace: [x]}}]",
-            r'unknown field "rules\[0\].namespace"',
-        ),
+        (f"{HEAD}rules: [{{level: None, namespace: [x]}}]", r'unknown field "rules\[0\].namespace"'),
         (f"{HEAD}rules: [{{level: None, level: Metadata}}]", r'duplicate field "rules\[0\].level"'),
         (f"{HEAD}omitStages: [Begin]\nrules: [{{level: None}}]", r"omitStages\[0\]: Unsupported"),
-        (
-            f"{HEAD}rules: [{{level: None, nonResourceURLs: [metrics]}}]",
-            r"nonResourceURLs\[0\]: Invalid.*slash",
-        ),
-        (
-            f"{HEAD}rules: [{{level: None, nonResourceURLs: [/a*b]}}]",
-            r"nonResourceURLs\[0\]: Invalid.* \* ",
-        ),
+        (f"{HEAD}rules: [{{level: None, nonResourceURLs: [metrics]}}]", r"nonResourceURLs\[0\]: Invalid.*slash"),
+        (f"{HEAD}rules: [{{level: None, nonResourceURLs: [/a*b]}}]", r"nonResourceURLs\[0\]: Invalid.* \* "),
         (f"{HEAD}rules: [{{level: None, nonResourceURLs: [/], namespaces: [x]}}]", "Forbidden"),
         (f"{HEAD}rules: [{{level: None, resources: [{{group: a/v1}}]}}]", r"resources\[0\].group"),
         (f"{HEAD}rules: [{{level: None, resources: [{{resourceNames: [x]}}]}}]", "Required value"),
