@@ -68,8 +68,9 @@ def run_command(name: str, main: Coroutine[object, object, None]) -> int:
 
 @contextmanager
 def workspace(port: int) -> Iterator[tuple[Path, asyncio.Event, socket.socket]]:
-    """Yields a temporary directory, a stop event, and the web UI's socket. The event is set when a stop
-    signal arrives.
+    """Yields a temporary directory, a stop event, and the web UI's socket.
+
+    The event is set when a stop signal arrives.
     """
     stop = asyncio.Event()
     for signum in stop_signals():
@@ -79,8 +80,9 @@ def workspace(port: int) -> Iterator[tuple[Path, asyncio.Event, socket.socket]]:
 
 
 def configure(directory: Path, port: int, namespaces: Iterable[Object], *flags: str) -> QuotaConfig:
-    """Returns the configuration for a temporary server. The server keeps its files in `directory`, and starts
-    with the given Namespaces.
+    """Returns the configuration for a temporary server.
+
+    The server keeps its files in `directory`, and starts with the given Namespaces.
     """
     (directory / "namespaces").mkdir()
     write_namespaces(directory, namespaces)

@@ -1,5 +1,6 @@
-"""Serves the web UI on a socket. This module is used by `quotaapi ui`, and by the commands that start their
-own temporary server.
+"""Serves the web UI on a socket.
+
+This module is used by `quotaapi ui`, and by the commands that start their own temporary server.
 """
 
 import argparse

@@ -211,8 +211,9 @@ class MeterService:
         return {name: runner.reporter for name, (runner, _) in self._running.items()}
 
     def _follow_meters(self, tasks: asyncio.TaskGroup) -> bool:
-        """Stops and starts tasks so that they match the current Meters. Returns whether any task was stopped
-        or started.
+        """Stops and starts tasks so that they match the current Meters.
+
+        Returns whether any task was stopped or started.
         """
         meters = {key.name: meter for key, meter in self._meters.values.items()}
         outdated = [

@@ -10,8 +10,9 @@ T4: Final = "Tesla-T4"
 
 
 class Department(NamedTuple):
-    """A department. The user `admin` divides the department's quota among its teams. The teams' quotas are
-    stored in `namespace`.
+    """A department, whose quota the user `admin` divides among its teams.
+
+    The teams' quotas are stored in `namespace`.
     """
 
     namespace: str

@@ -43,8 +43,9 @@ class Pods:
             yield from story_requests.admit(self._now - _HOUR, None, self._claim(workload, index))
 
     def of_batch_job(self, job: Workload) -> Iterator[StoryRequest]:
-        """Yields the API requests for a job that ran on every working day until now. The job's size varies
-        from day to day.
+        """Yields the API requests for a job that ran on every working day until now.
+
+        The job's size varies from day to day.
 
         A single claim stands for all runs of the job. Its `status.running` is set to each day's size at
         midnight. A separate claim for each run would take three times as many requests, and slow down the
@@ -65,8 +66,9 @@ class Pods:
             previous = quarters
 
     def of_refused(self, workload: Workload) -> Iterator[StoryRequest]:
-        """Yields the API requests for a workload whose pods are refused. The last request is dated exactly
-        `workload.age` days ago.
+        """Yields the API requests for a workload whose pods are refused.
+
+        The last request is dated exactly `workload.age` days ago.
         """
         last, _ = self._lifetime(workload)
         pause = min(_HOUR, last - last.replace(hour=0, minute=0, second=0)) / workload.replicas
@@ -97,8 +99,9 @@ class Pods:
         return start, start + timedelta(days=workload.days) if workload.days else None
 
     def _usage(self, workload: Workload) -> Usage:
-        """Returns the amounts that one pod counts against quotas: its resource requests, its cost per hour,
-        and `pods: 1`.
+        """Returns the amounts that one pod counts against quotas.
+
+        These are its resource requests, its cost per hour, and `pods: 1`.
         """
         cpus = workload.cpus
         requests = {"pods": "1", "requests.cpu": str(cpus), "requests.memory": f"{4 * cpus}Gi"}

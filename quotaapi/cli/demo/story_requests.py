@@ -95,8 +95,9 @@ def metered(resource: ApiResource, key: Key, metrics: Mapping[str, str]) -> Obje
 
 
 def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[StoryRequest]:
-    """Yields the API request that creates a meter's claim at `start`. If `end` is given, a second request
-    deletes the claim at that time.
+    """Yields the API request that creates a meter's claim at `start`.
+
+    If `end` is given, a second request deletes the claim at that time.
 
     The claim's object is pending at first. Use `set_running` to start it.
 
@@ -109,8 +110,9 @@ def admit(start: datetime, end: datetime | None, claim: Object) -> Iterator[Stor
 
 
 def refuse(at: datetime, claim: Object) -> StoryRequest:
-    """Returns a request that tries to create a meter's claim. The server is expected to refuse it for
-    exceeding a quota.
+    """Returns a request that tries to create a meter's claim.
+
+    The server is expected to refuse it for exceeding a quota.
     """
     return replace(create(at, METER_USER, claim), is_refused=True)
 
@@ -122,8 +124,9 @@ def set_running(
     node_labels: Mapping[str, str] | None = None,
     parts: Iterable[CostPart] = (),
 ) -> StoryRequest:
-    """Returns the API request that sets a claim's `status.running`, which contains the amounts
-    that are billed. `parts` become its line items.
+    """Returns the API request that sets a claim's `status.running`.
+
+    That field contains the amounts that are billed. `parts` become the claim's line items.
 
     If `metrics` is None, the field is removed, and the claim stops spending.
     """

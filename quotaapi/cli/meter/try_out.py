@@ -1,5 +1,6 @@
-"""Implements `quotaapi meter --try`, which reads objects from files and prints their charges. It needs
-neither a cluster nor a server.
+"""Implements `quotaapi meter --try`, which reads objects from files and prints their charges.
+
+It needs neither a cluster nor a server.
 """
 
 import sys

@@ -102,8 +102,9 @@ async def _observe(options: argparse.Namespace) -> None:
 
 
 async def _copy_namespaces(cluster: KubeClient, directory: Path) -> None:
-    """Copies the cluster's namespaces and their labels to the temporary server, and keeps them in sync until
-    cancelled.
+    """Copies the cluster's namespaces and their labels to the temporary server.
+
+    It keeps them in sync until it is cancelled.
     """
 
     def reduced(namespace: Object) -> Object:

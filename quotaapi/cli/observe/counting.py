@@ -72,8 +72,9 @@ async def create_objects(server: KubeClient, versions: Mapping[str, str]) -> Non
 
 
 async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
-    """Sets a price for each newly found type of device, such as `example.com/fpga`. Returns whether any price
-    was added.
+    """Sets a price for each newly found type of device, and returns whether it added any.
+
+    An example of such a type is `example.com/fpga`.
 
     Without a price, the meter wouldn't count the device.
     """

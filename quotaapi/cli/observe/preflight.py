@@ -1,5 +1,6 @@
-"""Finds out which resources the user is allowed to observe. It tries to list and watch each resource, just as
-the meter will later.
+"""Finds out which resources the user is allowed to observe.
+
+It tries to list and watch each resource, just as the meter will later.
 """
 
 import asyncio

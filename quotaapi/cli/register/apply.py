@@ -11,8 +11,9 @@ class RegistrationFailed(Exception):
 
 
 async def apply(client: KubeClient, obj: Object) -> str:
-    """Applies an object, and returns a kubectl-style result line that ends in "created", "configured" or
-    "unchanged".
+    """Applies an object, and returns a result line in kubectl's style.
+
+    The line ends in "created", "configured" or "unchanged".
     """
     path = path_of(obj)
     query = {"fieldManager": NAME, "force": "true"}

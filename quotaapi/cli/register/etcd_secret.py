@@ -1,5 +1,6 @@
-"""Issues and renews the certificate for the Helm chart's etcd. `quotaapi register` stores this certificate in
-a Secret.
+"""Issues and renews the certificate for the Helm chart's etcd.
+
+`quotaapi register` stores this certificate in a Secret.
 
 etcd's members and its clients share one certificate. This lets a client pose as a member, but it would gain
 nothing by that, because it can already write all data.

@@ -48,8 +48,9 @@ _CLUSTER_CONTROLLERS = (
 
 
 def roles(name: str, namespace: str) -> Sequence[Object]:
-    """Returns all RBAC objects. `name` is the server's service account, and is also the prefix of the
-    objects' names.
+    """Returns all RBAC objects.
+
+    `name` is the server's service account, and is also the prefix of the objects' names.
     """
     account = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
     exemption = _rule((EXEMPTING_RESOURCE,), (EXEMPTING_VERB,))
@@ -166,8 +167,7 @@ def _rules(paths: Sequence[tuple[str, Sequence[str]]], verbs: Sequence[str]) -> 
 
 
 def _public_readers(name: str) -> Sequence[Object]:
-    """Returns the roles and bindings for the public kinds. A kind is public if every authenticated user may
-    read it.
+    """Returns the roles and bindings for the public kinds, which every authenticated user may read.
 
     Each public kind gets one role and one binding.
     """

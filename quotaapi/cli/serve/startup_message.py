@@ -1,5 +1,6 @@
-"""Prints the server's startup messages. They say how to reach the server, and include a warning if its store
-is empty.
+"""Prints the server's startup messages.
+
+They say how to reach the server, and include a warning if its store is empty.
 """
 
 import logging

@@ -79,8 +79,9 @@ def _check_account(
 
 
 def _is_taken_over(books: StoredBooks, quotas: Mapping[str, StoredQuota]) -> bool:
-    """Reports whether these books belong to a quota without a selector that has been replaced by a quota with
-    a selector and the same name.
+    """Reports whether another quota has taken over these books.
+
+    That happens when a quota without a selector is replaced by one that has a selector and the same name.
 
     The old quota kept its own record of each namespace's daily spending, namely these books. The new quota
     uses the namespace's record instead, which already includes today's spending. So the server drops today's
@@ -98,8 +99,9 @@ def _check_ended_days(
     recorded: Mapping[date, ChangedDay],
     findings: Findings,
 ) -> None:
-    """Checks that no past day is lost. Each one must either still be in the ledger, or have been added to the
-    history.
+    """Checks that no past day is lost.
+
+    Each one must either still be in the ledger, or have been added to the history.
     """
     key = keys_of(account)[0]
     for day in sorted({*expected.ended, *after.ended, *recorded}):

@@ -238,6 +238,7 @@ def _check_shown(key: str, expected: Sums[Nanos], shown: Mapping[str, str], find
 
 def check_increases(state: VerifiedState, affected: Affected, findings: Findings) -> None:
     """Checks that a revision doesn't increase any usage beyond its limit.
+
     Quotas with `spec.action: Warn` are skipped.
 
     Some changes are *exempt*, which means that they are allowed to exceed a limit. A price change is one

@@ -123,8 +123,9 @@ async def _verify_available(
 
 
 async def verify_whole_store(store: EtcdStore, revision: int) -> int:
-    """Verifies the whole store at one revision, including the history of spending. Prints the result, and
-    returns the exit code.
+    """Verifies the whole store at one revision, including the history of spending.
+
+    It prints the result, and returns the exit code.
 
     Raises Unreadable, StorageError and Unavailable.
     """
@@ -137,8 +138,7 @@ async def verify_whole_store(store: EtcdStore, revision: int) -> int:
 async def _verify(
     store: EtcdStore, wanted: RevisionRange, *, check_limits: bool, with_history: bool
 ) -> tuple[RevisionRange, Verifier, list[LedgerViolation]]:
-    """Runs a verification, and returns three things: the range of checked revisions, the verifier, and the
-    first violations.
+    """Runs a verification, and returns the range of checked revisions, the verifier, and the first violations.
 
     The verifier contains the statistics.
     """

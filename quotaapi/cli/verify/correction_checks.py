@@ -1,4 +1,6 @@
-"""Checks Corrections, and finds the budgets that each Correction must adjust. The rules are:
+"""Checks Corrections, and finds the budgets that each Correction must adjust.
+
+The rules are:
 
 * A Correction isn't booked on a day that has ended. It never changes, and is kept as long as that day's spending.
 * It belongs to the owners of the days that it corrects, and doesn't make a day's or a month's spending negative.

@@ -96,8 +96,9 @@ async def _oldest(backend: Backend, last: int) -> int:
 
 
 def _read_present(backend: Backend, revision: int) -> AsyncIterator[Sequence[Record]]:
-    """Yields all records at a revision, except for the spending of past days, which can be many times larger
-    than the rest.
+    """Yields all records at a revision, except for the spending of past days.
+
+    That history can be many times larger than the rest.
     """
     return read_pages(backend, "", revision=revision, end_before=UNCACHED)
 
@@ -122,8 +123,9 @@ async def _check_history(backend: Backend, revision: int, verifier: Verifier) ->
 async def _follow(
     backend: Backend, span: RevisionRange, verifier: Verifier, report: Callable[[LedgerViolation], None]
 ) -> None:
-    """Watches etcd, and passes the revisions to the verifier, starting after `span.first` and
-    ending with `span.last`.
+    """Watches etcd, and passes each revision to the verifier.
+
+    It starts after `span.first`, and ends with `span.last`.
 
     The watch only delivers revisions that changed one of quotaapi's keys, so `span.last` might never arrive.
     Whenever events stop arriving, this function therefore compares the verifier's data with etcd's data at

@@ -151,8 +151,7 @@ def _corrected(
 
 
 def _check_time_of_total(step: Step, key: str, own: StoredSpending, findings: Findings) -> None:
-    """Checks that a namespace's spending (in its QuotaUsage) and the quota's total spending were brought up
-    to the same time.
+    """Checks that a namespace's spending and the quota's total spending were brought up to the same time.
 
     Otherwise, the total would no longer equal the sum over the namespaces. The check only applies if this
     revision changes the namespace's usage of the quota.

@@ -43,8 +43,9 @@ class StoredCorrection:
 
 @dataclass(slots=True)
 class CorrectedSums:
-    """The sums of one namespace's Corrections for a month, by account and `spec.date`, and the undos by their
-    target.
+    """The sums of one namespace's Corrections for a month.
+
+    `sums` is keyed by account and `spec.date`. `undone` contains the undos, keyed by their target.
     """
 
     sums: defaultdict[tuple[str, str], Sums[NanoHours]] = field(default_factory=lambda: defaultdict(Sums[NanoHours]))

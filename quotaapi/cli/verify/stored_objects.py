@@ -203,8 +203,9 @@ def _running(claim: Object) -> Sums[Nanos] | None:
 
 
 def _observed(claim: Object) -> Sums[Nanos]:
-    """Returns the amounts of a claim that are allowed to exceed a limit, which come
-    from its `status.observed`.
+    """Returns the amounts of a claim that are allowed to exceed a limit.
+
+    They come from its `status.observed`.
 
     The number of claims is a metric too (`CLAIM_COUNT`). A claim whose spec asks for nothing is also allowed
     to exceed a limit on that number, so the result then includes 1 for this metric.

@@ -36,8 +36,9 @@ _NAMESPACE_FIELDS: Final = ("bindToNamespace", "metadata.namespace")
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """An error message for the user. `field` is the path of the field that it's about, or empty for the whole
-    request.
+    """An error message for the user.
+
+    `field` is the path of the field that it's about. It is empty if the error is about the whole request.
     """
 
     text: str
@@ -55,8 +56,9 @@ class Fault:
         return f"{self.field}: {self.text}" if self.field else self.text
 
     def concerns(self, path: str) -> bool:
-        """Reports whether this error is about the field at `path`, or about an element of the selector or
-        list at that path.
+        """Reports whether this error is about the field at `path`.
+
+        If that field is a selector or a list, an error about one of its elements counts too.
         """
         is_whole = self.field.startswith((f"{path}.", f"{path}[")) and not path.endswith("metrics")
         return self.field == path or is_whole
@@ -97,8 +99,9 @@ def objections(review: Object) -> list[Fault]:
 
 
 def label_of(path: str) -> str:
-    """Returns the form label for a field path, such as "gpu" for `spec.metrics[gpu]` or "Volume size" for
-    `….volumeSize`.
+    """Returns the form label for a field path.
+
+    For example, the label is "gpu" for `spec.metrics[gpu]`, and "Volume size" for `….volumeSize`.
     """
     if metric := re.search(r"(budget\.)?metrics\[(.*)\]$", path):
         return metric_word(metric[2]) + (" budget" if metric[1] else "")

@@ -10,8 +10,9 @@ _NUMBER: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 
 
 def csv_text(rows: Iterable[Iterable[object]]) -> str:
-    """Formats rows as RFC 4180 CSV. A cell that could be mistaken for a formula is prefixed with an
-    apostrophe.
+    """Formats rows as RFC 4180 CSV.
+
+    A cell that could be mistaken for a formula is prefixed with an apostrophe.
 
     All cells are quoted, because a spreadsheet that splits at semicolons would otherwise find new cells
     inside them. The exception is None, which is written as an empty field without quotes, so that importers

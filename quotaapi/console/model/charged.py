@@ -158,8 +158,9 @@ def once_each(objects: Iterable[ChargedObject]) -> list[ChargedObject]:
 
 
 def _type_of(ref: RawObjectRef) -> str:
-    """Returns the display name of a resource: its API group and singular name, as in "pod" or "kubevirt.io
-    virtualmachine".
+    """Returns the display name of a resource.
+
+    It consists of the API group and the singular name, as in "pod" or "kubevirt.io virtualmachine".
     """
     group = ref.get("group", "")
     resource = ref.get("resource", "")

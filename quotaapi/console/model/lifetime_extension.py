@@ -34,8 +34,9 @@ class Bound:
 
 
 def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
-    """Returns the upper bounds on a Shoot's expiration time, earliest first. `applied` are its namespace's
-    AppliedQuotas.
+    """Returns the upper bounds on a Shoot's expiration time, earliest first.
+
+    `applied` contains the AppliedQuotas of the Shoot's namespace.
     """
     annotations = annotations_of(shoot)
     began = parse_rfc3339(shoot["metadata"]["creationTimestamp"])

@@ -77,8 +77,9 @@ class AppliedLimit(_Restriction):
 
     @property
     def unit(self) -> str:
-        """The suffix to print after an amount, such as ` EUR per hour`. It is empty except for money in a
-        known currency.
+        """The suffix to print after an amount, such as ` EUR per hour`.
+
+        It is empty except for money in a known currency.
         """
         unit = PlainUnit.of(self.metric, currency=currency_of(self.quota))
         return f" {unit.name}" if unit.is_money and unit.currency else ""
@@ -117,8 +118,9 @@ class AppliedLimit(_Restriction):
         return min(self.used_nanos, pending.get(self.metric, 0))
 
     def pending_share(self, pending: Mapping[str, int]) -> float:
-        """Returns the share of the usage that is pending, from 0 to 1. `pending` maps each metric to its
-        pending usage, in nanos.
+        """Returns the share of the usage that is pending, from 0 to 1.
+
+        `pending` maps each metric to its pending usage, in nanos.
         """
         return min(1, pending.get(self.metric, 0) / self.used_nanos) if self.used_nanos else 0
 

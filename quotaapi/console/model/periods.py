@@ -77,8 +77,9 @@ def presets(today: date) -> dict[str, DayRange]:
 
 
 def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
-    """Returns the period selected by the options `month`, `quarter`, or `from` and `to`. The default is the
-    current month.
+    """Returns the period selected by the options `month`, `quarter`, or `from` and `to`.
+
+    The default is the current month.
 
     Raises ConsoleError if the options are invalid.
     """

@@ -165,8 +165,9 @@ def _default_metrics(usage: Iterable[UsageRow]) -> list[str]:
 def _groups(
     query: SuggestionQuery, usage: Iterable[UsageRow], labels: Mapping[str, Mapping[str, str]]
 ) -> dict[str, _Group]:
-    """Groups namespaces by the value of the query's label. If a namespace has usage but lacks the label, it
-    goes into the group "".
+    """Groups namespaces by the value of the query's label.
+
+    If a namespace has usage but lacks the label, it goes into the group "".
     """
 
     def value_of(namespace: str) -> str:

@@ -42,8 +42,9 @@ class QuotaSummary:
 
 
 def print_quota_list(view: View, quotas: Sequence[QuotaSummary]) -> None:
-    """Prints one row for each quota, highest usage first. With `-o wide`, it prints a row for each limit and
-    budget instead.
+    """Prints one row for each quota, highest usage first.
+
+    With `-o wide`, it prints a row for each limit and budget instead.
     """
     if not quotas:
         return

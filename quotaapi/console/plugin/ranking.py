@@ -105,8 +105,9 @@ def sort_metric(word: str, in_use: Iterable[str]) -> str:
 
 
 def column_order(metrics: Iterable[str], first: str = "") -> list[str]:
-    """Returns the table columns for a set of metrics, most important first. If `first` is given, its column
-    comes first.
+    """Returns the table columns for a set of metrics, most important first.
+
+    If `first` is given, its column comes first.
     """
     columns = set(map(_column_of, metrics))
     # Object counts mostly repeat another column, such as `pods`.

@@ -128,8 +128,9 @@ class Session:
 async def connect(
     kubeconfig: Kubeconfig | None, overrides: Overrides, namespace: str | None, clock: Clock = utc_now
 ) -> AsyncIterator[Session]:
-    """Opens a session. If `namespace` is None, the kubeconfig context's namespace is used. Raises
-    ClusterAccessError.
+    """Opens a session, or raises ClusterAccessError.
+
+    If `namespace` is None, the kubeconfig context's namespace is used.
     """
     client = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
     try:

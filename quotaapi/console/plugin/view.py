@@ -36,8 +36,9 @@ class View:
         self.width = self._console.width
 
     def line(self, text: str, *, hanging: int = 0, style: str = "") -> None:
-        """Prints text. On a terminal, it's wrapped between words, and continuation lines are indented by
-        `hanging` spaces.
+        """Prints text, wrapping it between words if the output is a terminal.
+
+        Continuation lines are indented by `hanging` spaces.
         """
         for line in visible(text).split("\n"):
             parts = [line]
@@ -69,8 +70,9 @@ class View:
             note(text)
 
     def columns(self, rows: Sequence[Row], *, below: Sequence[str] = ()) -> None:
-        """Prints a table in kubectl's style, regardless of its width. `below` can contain a line to print
-        under each row.
+        """Prints a table in kubectl's style, regardless of its width.
+
+        `below` can contain a line to print under each row.
         """
         lines = _lines(rows) if rows else []
         skipped = 0 if self.headers else 1

@@ -37,8 +37,9 @@ def suggestion(word: str, names: Iterable[str]) -> str:
 
 
 def parse_time(text: str) -> datetime:
-    """Parses a time in RFC 3339 or in the format that the plugin prints. A date means the end of that day in
-    UTC.
+    """Parses a time in RFC 3339 or in the format that the plugin prints.
+
+    A date means the end of that day in UTC.
 
     Raises ValueError if the text is invalid.
     """

@@ -20,8 +20,9 @@ from quotaapi.console.readers.report_scopes import (
 
 @dataclass(frozen=True, slots=True)
 class BillQuery:
-    """The parameters of a request for the bill. Without a `period`, it covers the server's current month up
-    to today.
+    """The parameters of a request for the bill.
+
+    Without a `period`, it covers the server's current month up to today.
 
     `quota`, `namespace`, `label` and `metrics` are optional filters. `label` has the form `KEY=VALUE`.
     With `page_by_page`, only the first page is read, and `later_pages` reads the rest.

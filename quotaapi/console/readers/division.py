@@ -132,8 +132,9 @@ async def read_trees(asker: quota_reader.Asker, quotas: Sequence[RawQuota]) -> l
 
 
 async def read_tree(asker: quota_reader.Asker, key: quota_reader.QuotaKey) -> Tree | None:
-    """Returns the tree rooted at one quota, even if it has no children, or None if the user may not read it.
-    Raises KubeError.
+    """Returns the tree rooted at one quota, even if it has no children.
+
+    Returns None if the user may not read it. Raises KubeError.
     """
     report = await if_readable(read_usage(asker, UsageQuery(BY_QUOTA, quota=key)))
     trees = trees_of(report) if report else ()

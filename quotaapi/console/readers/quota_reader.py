@@ -182,8 +182,9 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
 
 
 async def namespaces_of(asker: Asker, quotas: Sequence[RawQuota]) -> dict[QuotaKey, list[RawAppliedQuota]]:
-    """Returns each Quota's AppliedQuotas from all namespaces. A Quota is left out if the user may not read
-    its usage.
+    """Returns each Quota's AppliedQuotas from all namespaces.
+
+    A Quota is left out if the user may not read its usage.
     """
     found: dict[QuotaKey, list[RawAppliedQuota]] = {namespace_and_name(quota): [] for quota in quotas}
     read = ListRead(asker.visitor, "appliedquotas", "", _referring_to(found), follows=QUOTA_USAGE.plural)

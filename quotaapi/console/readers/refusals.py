@@ -30,8 +30,9 @@ OTHER_WORKLOADS: Final = "(other workloads)"
 
 @dataclass(frozen=True, slots=True)
 class RefusalQuery:
-    """The parameters of a request for refusals. Without a `period`, it covers the last seven days by the
-    server's clock.
+    """The parameters of a request for refusals.
+
+    Without a `period`, it covers the last seven days by the server's clock.
 
     `quota` and `namespace` are optional filters. The `quota` filter includes the quota's descendants.
     """

@@ -85,8 +85,9 @@ def missing_quotas(bindings: Iterable[Object], applied: Iterable[RawAppliedQuota
 
 
 def time_words(moment: datetime) -> str:
-    """Formats a time as in `2027-03-31 14:05 UTC`. If the time is 23:59:59 UTC (the end of a day), only the
-    date is shown.
+    """Formats a time as in `2027-03-31 14:05 UTC`.
+
+    If the time is 23:59:59 UTC (the end of a day), only the date is shown.
     """
     utc = moment.astimezone(UTC)
     return f"{utc:%Y-%m-%d}" if is_end_of_day(utc) else f"{utc:%Y-%m-%d %H:%M} UTC"
@@ -139,8 +140,9 @@ def relative_time(text: str, now: datetime) -> str:
 
 
 def visible(text: str) -> str:
-    """Escapes characters that could control a terminal, or hide or reorder text. They are replaced with codes
-    like `[U+202E]`.
+    """Escapes characters that could control a terminal, or hide or reorder text.
+
+    They are replaced with codes like `[U+202E]`.
     """
     if text.isprintable():
         return text

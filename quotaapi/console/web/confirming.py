@@ -13,8 +13,9 @@ DRY_RUN: Final = {"dryRun": "All"}
 
 
 def version(obj: ReadOnlyObject) -> dict[str, str]:
-    """Returns a hidden form field that is used to detect concurrent edits. It contains a fingerprint of the
-    object's spec.
+    """Returns a hidden form field that is used to detect concurrent edits.
+
+    It contains a fingerprint of the object's spec.
     """
     return {"version": fingerprint(obj["spec"])}
 

@@ -1,5 +1,6 @@
-"""Finds a user's home namespace, and remembers it in a cookie. Only users without cluster-wide access need
-one.
+"""Finds a user's home namespace, and remembers it in a cookie.
+
+Only users without cluster-wide access need a home namespace.
 
 Kubernetes can't list the namespaces in which a user has permissions. Instead, this module tries a few
 candidates, and the web UI asks the user if none of them works. The cookie is only a hint. It grants no

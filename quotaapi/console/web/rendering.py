@@ -95,8 +95,9 @@ def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
 
 
 def urgency(text: str, now: datetime) -> str:
-    """Returns the warning level for an RFC 3339 deadline: `over` if it's within a day, `near` if within a
-    week, and otherwise "".
+    """Returns the warning level for an RFC 3339 deadline.
+
+    The level is `over` if the deadline is within a day, `near` if it's within a week, and otherwise "".
     """
     try:
         left = parse_rfc3339(text) - now
@@ -132,8 +133,9 @@ def only_metrics(usage: Mapping[str, Nanos], names: Iterable[str]) -> dict[str, 
 
 
 def _finalize(value: object) -> object:
-    """Makes invisible characters in a template value visible. HTML from macros (a subclass of str) is left
-    unchanged.
+    """Makes invisible characters in a template value visible.
+
+    HTML from macros (a subclass of str) is left unchanged.
     """
     return visible(value) if type(value) is str else value
 

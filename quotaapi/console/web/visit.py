@@ -124,8 +124,9 @@ class Visit:
         return await call(self.visitor.client, method, path, body, **options)
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> list[Object]:
-        """Lists objects. The caller must not modify the result, because it may be cached and shared with
-        other views.
+        """Lists the objects of a resource.
+
+        The caller must not modify the result, because it may be cached and shared with other views.
         """
         return (await self.fetch(ListRead(self.visitor, plural, namespace, selector))).items
 

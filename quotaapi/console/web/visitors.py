@@ -63,8 +63,9 @@ class Login(ABC):
         """Adds any routes that users can reach before they are identified, such as a sign-in form."""
 
     def on_unauthorized(self, request: web.Request) -> None:  # noqa: B027 -- optional
-        """Handles a token that the API server has rejected. Subclasses may raise an HTTP response, such as a
-        redirect.
+        """Handles a token that the API server has rejected.
+
+        Subclasses may raise an HTTP response, such as a redirect.
         """
 
     def _check_sender(self, request: web.Request) -> None:

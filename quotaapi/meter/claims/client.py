@@ -141,8 +141,9 @@ class ClaimStore:
         return warnings
 
     async def raise_status(self, key: Key, namespace: str, before: ClaimState, after: ClaimState) -> None:
-        """Increases a claim's `status.running` and `status.observed`, even if its other fields have changed
-        since it was read.
+        """Increases a claim's `status.running` and `status.observed`.
+
+        This works even if the claim's other fields have changed since it was read.
 
         Each of the two fields is set to its value in `after`, but only if it still has its value from
         `before`. Raises only KubeError.

@@ -256,8 +256,7 @@ def settle(state: ClaimState, found: Version | None, price: Usage, running: Usag
 
 
 def increases(before: ClaimState, after: ClaimState) -> ClaimState:
-    """Returns the state `before`, with only those changes from `after` that increase the charge
-    or the spending.
+    """Returns the state `before`, with only those changes from `after` that increase the charge or the spending.
 
     The result differs from `before` only in fields of the claim's status.
     """

@@ -1,5 +1,6 @@
-"""Watches the nodes of a cluster. The price of a pod depends on its node's labels, and on whether the
-node is *lost*.
+"""Watches the nodes of a cluster.
+
+The price of a pod depends on its node's labels, and on whether the node is *lost*.
 
 A node is lost if it doesn't exist, or if its condition Ready is `Unknown`, which Kubernetes sets when the
 kubelet has stopped reporting. Tenants can't bring about either state through the API. If the meter has no

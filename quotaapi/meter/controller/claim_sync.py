@@ -90,8 +90,9 @@ class ClaimController:
             tasks.create_task(self._backlog_loop.run())
 
     async def _charge_backlog(self, namespace: str) -> Again:
-        """Creates claims for a few of a namespace's uncharged objects, and then lets the next namespace have
-        its turn.
+        """Creates claims for a few of a namespace's uncharged objects.
+
+        It then lets the next namespace have its turn.
         """
         keys = self._inventory.backlog.some(namespace, _BACKLOG_TURN)
         for outcome in await asyncio.gather(*map(self._charge, keys), return_exceptions=True):

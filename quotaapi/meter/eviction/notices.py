@@ -152,8 +152,9 @@ def follow(
 
 
 def next_step(notices: Mapping[Target, Notice]) -> tuple[Step, Target] | None:
-    """Returns the next step for a pod, which is either to notify it or to evict it. Returns None if there is
-    nothing to do.
+    """Returns the next step for a pod, which is either to notify it or to evict it.
+
+    Returns None if there is nothing to do.
 
     `notices` contains one notice for each exhausted budget that the pod is spending from.
     """
@@ -211,8 +212,7 @@ def announced_time(notice: Notice, stored: ShownEviction | None, now: datetime) 
 
 
 def stop_seconds(asked_seconds: int) -> int:
-    """Returns the termination grace period to use in an eviction. `asked_seconds` is the period that the pod
-    asks for.
+    """Returns the termination grace period to use when evicting a pod that asks for `asked_seconds`.
 
     The result is at most `MAX_STOP_SECONDS`. It is at least 1, because 0 would delete the pod by force.
     """

@@ -120,8 +120,7 @@ async def _mark_disrupted(cluster: KubeClient, path: str, uid: str, now: datetim
 
 
 def _is_tenants_obstacle(error: KubeError) -> bool:
-    """Reports whether an eviction has failed for a reason that tenants control, such as a
-    PodDisruptionBudget.
+    """Reports whether an eviction has failed for a reason that tenants control, such as a PodDisruptionBudget.
 
     The result is false if a webhook or a policy has refused the eviction. The administrator chose those, so
     the meter respects them.

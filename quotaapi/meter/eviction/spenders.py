@@ -54,8 +54,7 @@ class Spenders:
                 yield Spender(key, pod.version.uid, frozenset(metrics))
 
     async def confirm(self, target: Target) -> Object | None:
-        """Reads a target's pod from the cluster. Returns the pod if it is still spending from the exhausted
-        budget.
+        """Reads a target's pod from the cluster, and returns it if it still spends from the exhausted budget.
 
         Raises KubeError.
         """

@@ -1,5 +1,4 @@
-"""Reconciles the meter's Secret and webhook configuration, and checks whether kube-apiserver calls the
-webhook.
+"""Reconciles the meter's Secret and webhook configuration, and checks whether kube-apiserver calls the webhook.
 
 All replicas do this, without a leader. They compute the same objects, and write them with compare-and-swap.
 
@@ -244,8 +243,9 @@ class WebhookReconciler:
         )
 
     async def _create(self, path: str, version: str, kind: str, owners: Sequence[Object]) -> Object:
-        """Creates an empty object at `path`, and returns the stored object. If another replica has already
-        created the object, that one is returned.
+        """Creates an empty object at `path`, and returns the stored object.
+
+        If another replica has already created the object, that one is returned.
 
         It uses server-side apply rather than a POST, because RBAC can't restrict a POST to a single name.
         """

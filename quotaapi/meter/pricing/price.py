@@ -56,8 +56,9 @@ class Price:
     served: tuple[tuple[str, str], ...] = ()
 
     def charged(self, limited: Container[str]) -> Usage:
-        """Returns the amounts that count against limits. Raises Unpriceable if there are too many for one
-        claim.
+        """Returns the amounts that count against limits.
+
+        Raises Unpriceable if there are too many for one claim.
 
         If the object's author chose a metric's name, that metric is only included if a quota limits it.
         `limited` contains the canonical names of the metrics that quotas limit.

@@ -1,5 +1,6 @@
-"""The meter's admission webhook. It reserves quota in an object's claim, and admits the request
-if that succeeds.
+"""The meter's admission webhook.
+
+It reserves quota in an object's claim, and admits the request if that succeeds.
 
 The webhook sometimes has to wait before it can reserve quota. If existing objects have no claims yet, it
 waits for those claims (see `backlog`). If the workload has too many unfinished create requests, it waits for
@@ -145,8 +146,9 @@ class Webhook:
         return refusals.unavailable(explain_outage(self._context, cause))
 
     async def _judge(self, inventory: Inventory, request: Object) -> Sequence[str]:
-        """Decides whether to admit a request. Returns the warnings if it is admitted, and raises StatusError
-        if not.
+        """Decides whether to admit a request.
+
+        Returns the warnings if it is admitted, and raises StatusError if not.
 
         It doesn't check the Meter's selector. kube-apiserver has already checked it, and has more recent
         labels than the meter.
@@ -220,8 +222,9 @@ class Webhook:
             raise self._outage(claims.fault or "the meter is reloading its claims")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
-        """Returns the name of a Meter that has uncharged objects (a backlog) that might count against the
-        namespace's quotas.
+        """Returns the name of a Meter whose backlog might count against the namespace's quotas.
+
+        A backlog consists of the objects that haven't been charged yet.
 
         Only objects that use a metric in `amounts` matter. Returns an empty string if there is no such Meter.
         """

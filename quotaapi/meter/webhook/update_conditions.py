@@ -1,5 +1,6 @@
-"""Builds the webhook's match conditions. They ensure that kube-apiserver only calls the meter for updates
-that can affect a price.
+"""Builds the webhook's match conditions.
+
+They ensure that kube-apiserver only calls the meter for updates that can affect a price.
 
 All other updates succeed even while the meter is down. That matters most during an outage, for example when a
 database fails over by relabelling its pods and changing a Service's selector, or when a controller
@@ -76,8 +77,7 @@ def _of_content(name: str, paths: list[FieldPath]) -> Iterator[str]:
 
 
 def _metadata_in(path: FieldPath) -> list[FieldPath]:
-    """Returns the `metadata` fields that the webhook must compare if one of the Meter's
-    expressions reads `path`.
+    """Returns the `metadata` fields that the webhook must compare if a Meter's expression reads `path`.
 
     For example, if an expression reads `metadata.labels.team`, the result is that one label. If it reads all
     of `metadata`, the result includes all labels.

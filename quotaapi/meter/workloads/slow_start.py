@@ -53,8 +53,9 @@ def shape_of(obj: Object, amounts: Usage) -> Shape:
 
 
 class PendingCreate(NamedTuple):
-    """A create request that hasn't completed yet. `admitted_at` is infinite while its admission review is in
-    progress.
+    """A create request that hasn't completed yet.
+
+    `admitted_at` is infinite while its admission review is in progress.
     """
 
     name: str
@@ -121,8 +122,9 @@ class SlowStart:
         window.stored[name] = instant
 
     def _window(self, workload: Workload, instant: float) -> _Window:
-        """Returns a workload's recent create requests. It first discards idle workloads and expired `stored`
-        entries.
+        """Returns a workload's recent create requests.
+
+        It first discards idle workloads and expired `stored` entries.
         """
         windows = self._windows
         expired = instant - self._seconds

@@ -115,8 +115,9 @@ class Filters:
         return [self.choice(label_title(name.removeprefix(LABEL_PREFIX)), name, current) for name in groupings]
 
     def trail(self) -> list[Choice]:
-        """Returns the breadcrumbs: "All", followed by one link for each active filter, from widest to
-        narrowest.
+        """Returns the breadcrumbs that lead to the current table.
+
+        The first is "All". It is followed by one link for each active filter, from widest to narrowest.
 
         Following a link removes the filters that come after it. The last link therefore leads to the current
         table.

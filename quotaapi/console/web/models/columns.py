@@ -94,8 +94,9 @@ def charged_columns(
 
 
 def first_order(found: ChargedObjects) -> str:
-    """Returns the default sort order for a table of objects: by expiration for clusters, and by size for
-    anything else.
+    """Returns the default sort order for a table of objects.
+
+    Clusters are sorted by expiration, and anything else by size.
     """
     if all(row.type == CLUSTER or row.expires for row in found.objects):
         return "expires"
@@ -160,8 +161,9 @@ def amount_columns(
 def pending_columns(
     rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], total: Mapping[str, int] | None = None
 ) -> list[TableColumn[T]]:
-    """Returns the columns for the usage of pending objects, which count against quotas but aren't running
-    yet.
+    """Returns the columns for the usage of pending objects.
+
+    These objects count against quotas, but aren't running yet.
 
     There is no cost column, because pending objects cost nothing.
     """
@@ -215,8 +217,9 @@ def namespace_cell(name: str) -> Cell:
 
 
 def _unit_of(metric: str, amounts: Iterable[int]) -> PlainUnit:
-    """Returns the display unit of a metric. An unknown metric is treated as a size if all of its amounts are
-    whole MiB.
+    """Returns the display unit of a metric.
+
+    An unknown metric is treated as a size if all of its amounts are whole MiB.
     """
     in_bytes = "/" in metric and all(nanos % (2**20 * NANOS) == 0 for nanos in amounts)
     return PlainUnit.of(metric, in_bytes=in_bytes)

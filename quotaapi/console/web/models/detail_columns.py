@@ -117,8 +117,9 @@ def _outcome_cell(row: Refusal) -> Cell:
 
 
 def eviction_columns(*, namespace: bool) -> Sequence[TableColumn[Eviction]]:
-    """Returns the columns for a table of upcoming evictions. The namespace column is only displayed if
-    `namespace` is true.
+    """Returns the columns for a table of upcoming evictions.
+
+    The namespace column is only displayed if `namespace` is true.
     """
     return (
         TableColumn("pod", "Pod", lambda row: Cell(row.pod, note=row.workload)),

@@ -164,8 +164,9 @@ def quota_form(spec: ReadOnlyObject, offered: Container[str] = ()) -> dict[str, 
 
 
 def name_in(form: Form, field: str) -> str:
-    """Returns the namespace or object name that was entered in a field. Raises ConsoleError if it's missing
-    or invalid.
+    """Returns the namespace or object name that was entered in a field.
+
+    Raises ConsoleError if it's missing or invalid.
     """
     name = form.get(field, "")
     if dns1123_subdomain(name):
@@ -188,8 +189,9 @@ def _whole_number(field: str, text: str) -> int:
 
 
 def _check_amounts(given: Mapping[str, str], path: str) -> None:
-    """Raises ConsoleError if any amount is negative or isn't a valid quantity. The error has a cause for each
-    such amount.
+    """Raises ConsoleError if any amount is negative or isn't a valid quantity.
+
+    The error has a cause for each such amount.
     """
     if causes := [
         {"field": f"{path}[{name}]", "message": "Enter an amount such as 20, 0.5 or 200Gi"}
@@ -209,8 +211,9 @@ def name_suffix() -> str:
 
 
 def amounts(form: Form) -> dict[str, Nanos]:
-    """Returns the amounts in the form's `metrics[NAME]` fields, in nanos. Raises ConsoleError if there are
-    none or one is invalid.
+    """Returns the amounts in the form's `metrics[NAME]` fields, in nanos.
+
+    Raises ConsoleError if there are none, or if one is invalid.
     """
     if not (given := _indexed(form, "metrics")):
         raise ConsoleError("Enter at least one amount.", 422)
@@ -245,8 +248,7 @@ def terms_form(given: Object) -> dict[str, str]:
 
 
 def metric_hints(named: Iterable[str], volume_classes: Iterable[str]) -> dict[str, str]:
-    """Returns the metrics that a quota's form offers. Each metric maps to help text about its meaning and
-    unit.
+    """Returns the metrics that a quota's form offers, each with help text about its meaning and unit.
 
     `named` contains the metrics that the quota already uses. The form offers these, and all Shoot metrics. If
     the quota uses an alias for a metric, so does the form.

@@ -168,8 +168,9 @@ class Chart:
 
     @property
     def columns(self) -> Mapping[str, Sequence[float]]:
-        """The chart's values as table columns: one for each series, and one for their sum if they are
-        stacked.
+        """The chart's values as table columns.
+
+        There is one column for each series, and one for their sum if they are stacked.
 
         The values are rounded so that the series add up to each period's sum, and the periods add up to the
         total.
@@ -193,8 +194,9 @@ class Chart:
         return f"{text}, {self.remark}" if self.remark and day == self.periods[-1] else text
 
     def _x_labels(self) -> dict[int, str]:
-        """Returns the labels of the x axis, keyed by the index of their period. There are few enough to fit
-        on a phone's screen.
+        """Returns the labels of the x axis, keyed by the index of their period.
+
+        There are few enough to fit on a phone's screen.
         """
         count = len(self.periods)
         if count <= _WEEK:

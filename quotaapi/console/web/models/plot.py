@@ -86,8 +86,9 @@ class YAxis:
 
 @dataclass(frozen=True, slots=True)
 class Plot:
-    """A chart. Later `shapes` are drawn on top of earlier ones. `labels` are the texts of the x axis, keyed
-    by position.
+    """A chart that is ready to be drawn.
+
+    Later `shapes` are drawn on top of earlier ones. `labels` are the texts of the x axis, keyed by position.
     """
 
     axis: YAxis

@@ -34,8 +34,9 @@ _USUAL: Final[Mapping[str, Sequence[PriceRow]]] = {
 
 
 def stored_rows(meter: RawMeter) -> Sequence[PriceRow]:
-    """Returns the form rows for a Meter's prices. If it has no prices yet, the rows list its usual metrics
-    with empty prices.
+    """Returns the form rows for a Meter's prices.
+
+    If it has no prices yet, the rows list its usual metrics with empty prices.
     """
     return [
         {name: str(value) for name, value in price.items()} | {"nodeLabels": labels_text(price)}

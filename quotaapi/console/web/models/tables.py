@@ -1,5 +1,6 @@
-"""Tables that can be sorted, filtered, paginated and exported. The macro `show` in `templates/tables.html`
-renders them.
+"""Tables that can be sorted, filtered, paginated and exported.
+
+The macro `show` in `templates/tables.html` renders them.
 
 A table's state is kept in the URL's query, so everything works without JavaScript. For a table with
 the key `quotas`:
@@ -148,8 +149,9 @@ class Table(Generic[T]):
         return {column.key: "ascending", f"-{column.key}": "descending"}.get(self.order, "")
 
     def next_order(self, column: TableColumn[T]) -> str:
-        """Returns the sort order that a click on the column's heading selects. Numbers and times start in
-        descending order.
+        """Returns the sort order that a click on the column's heading selects.
+
+        Numbers and times start in descending order.
         """
         first = column.key
         second = f"-{column.key}"

@@ -126,8 +126,9 @@ def _restricted(specs: Sequence[RawAnyQuotaSpec]) -> list[str]:
 
 
 def _metrics(visit: Visit, specs: Sequence[RawAnyQuotaSpec], recent: History) -> tuple[list[str], str]:
-    """Returns the metrics that the chart offers, and the selected one. The default is the first metric with
-    any usage.
+    """Returns the metrics that the chart offers, and the selected one.
+
+    The default is the first metric with any usage.
     """
     used = recent.metrics()
     used = {name for name in used if name != CLAIM_COUNT and not name.startswith("count/")} or used

@@ -30,8 +30,9 @@ async def users_of_bindings(visit: Visit, namespace: str, names: Container[str])
 
 
 def table_of_requests(visit: Visit, requests: Sequence[RawQuotaRequest]) -> Table[RawQuotaRequest]:
-    """Returns a table of QuotaRequests. By default, the pending requests are listed above the others. In both
-    groups, the newest request comes first.
+    """Returns a table of QuotaRequests.
+
+    By default, the pending requests are listed above the others. In both groups, the newest request comes first.
     """
 
     def order(request: RawQuotaRequest) -> tuple[bool, str]:

@@ -25,8 +25,9 @@ async def secrets(visit: Visit, namespace: str) -> list[str]:
 
 
 async def metrics(visit: Visit) -> list[str]:
-    """Returns the metric names to suggest in a form: the built-in metrics, and any others that existing
-    quotas limit.
+    """Returns the metric names to suggest in a form.
+
+    These are the built-in metrics, and any others that existing quotas limit.
     """
     quotas = await if_allowed(visit.items("quotas")) or ()
     named = {name for quota in quotas for name in dict_at(quota, "spec", "metrics")}

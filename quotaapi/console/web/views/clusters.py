@@ -169,8 +169,9 @@ async def extend(visit: Visit) -> Screen:
 
 
 def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
-    """Returns the new expiration time for the date that the user entered. Raises KubeError if it's invalid or
-    out of range.
+    """Returns the new expiration time for the date that the user entered.
+
+    Raises ConsoleError if the date is invalid or out of range.
     """
     asked = expiration_on(day_in(text, "until"), expires, bound)
     if asked <= expires:
@@ -181,8 +182,9 @@ def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
 
 
 async def _extend(visit: Visit, shoot: Object, until: datetime) -> None:
-    """Stores the new expiration time and redirects. Fails if the cluster has been replaced since the user
-    opened the form.
+    """Stores the new expiration time and redirects.
+
+    It fails if the cluster has been replaced since the user opened the form.
     """
     if visit.form.get("uid") != shoot["metadata"]["uid"]:
         raise ConsoleError("The cluster was replaced by a new one with the same name. Check its expiration above.", 409)

@@ -218,8 +218,9 @@ async def _readable_request(visit: Visit) -> RawQuotaRequest:
 
 
 def _offered(request: RawQuotaRequest) -> Object:
-    """Returns the values that prefill the decision form: the granted terms if there are any, and otherwise
-    the requested ones.
+    """Returns the values that prefill the decision form.
+
+    These are the granted terms if there are any, and otherwise the requested ones.
 
     A metric can have several names. The result uses the name that the quota request uses.
     """
