@@ -1,5 +1,6 @@
-"""The interfaces for reading from storage: `Reader` serves gets, lists and watches, and `Backend` accesses
-etcd.
+"""The interfaces for reading from storage.
+
+`Reader` serves gets, lists and watches, and `Backend` accesses etcd.
 
 Writes use a separate interface, `apis.meta.storage.transactor.Transactor`, which is implemented in
 `storage.cached_transactor`.
@@ -42,6 +43,7 @@ Predicate = Callable[[Facts], bool]
 @dataclass(frozen=True, slots=True, eq=False)
 class HiddenIndex:
     """Defines an index for the hidden records whose keys start with `prefix`.
+
     Pass it to `Reader.by_hidden_index`.
 
     Hidden records are internal records that API clients never see, such as the running sums of quota usage.
@@ -85,8 +87,9 @@ class Event:
 
     @property
     def shown_bytes(self) -> int:
-        """The size of this event's old or new value in bytes, whichever is larger. A watcher may receive
-        either of them.
+        """The size of this event's old or new value in bytes, whichever is larger.
+
+        A watcher may receive either of them.
         """
         size = len(self.record.body)
         previous = self.previous_record
@@ -205,8 +208,9 @@ class Reader(Protocol):
         spec_changes_only: bool = False,
         required_field: FieldValue | None = None,
     ) -> AbstractAsyncContextManager[Subscription]:
-        """Opens a watch that delivers every event after version `since`, or all future events if `since` is
-        0.
+        """Opens a watch that delivers every event after version `since`.
+
+        If `since` is 0, it delivers all future events.
 
         If `spec_changes_only` is set, updates that don't change an object's generation are skipped. If `predicate`
         only matches one value of a field, pass that as `required_field`, so that other events cost this watch nothing.
@@ -233,8 +237,7 @@ class Reader(Protocol):
         ...
 
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> Sequence[Record]:
-        """Looks up `value` in one of the cache's indexes, and returns up to `limit` matching records in key
-        order.
+        """Returns up to `limit` records that one of the cache's indexes lists under `value`, in key order.
 
         The records may be stale, so use them for messages and reports, but never for decisions.
         """
@@ -253,8 +256,9 @@ class Reader(Protocol):
         ...
 
     def footprints(self, resource: str, space: str) -> Mapping[str, int]:
-        """Returns the estimated bytes of memory that a resource's objects with this `Facts.space` take, by the key
-        prefix of their namespace.
+        """Estimates how many bytes of memory a resource's objects take in each namespace.
+
+        Only objects whose `Facts.space` equals `space` are counted. The result is keyed by the namespace's key prefix.
         """
         ...
 
@@ -342,8 +346,7 @@ class Backend(Protocol):
         ...
 
     def events(self, after_revision: int) -> AsyncIterator[tuple[int, Sequence[RawEvent]]]:
-        """Watches the server's prefix, and yields each revision after `after_revision` together with its
-        events.
+        """Watches the server's prefix, and yields each revision after `after_revision` with its events.
 
         A revision without events is a progress notification. The iteration ends by raising Unavailable, after
         which the caller can resume, or by raising Expired if the events have been compacted or etcd has been
@@ -354,8 +357,9 @@ class Backend(Protocol):
     def history(
         self, after_revision: int, until_revision: int
     ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
-        """Yields each revision after `after_revision` together with its events. Each event includes the key's
-        previous value.
+        """Yields each revision after `after_revision` together with its events.
+
+        Each event includes the key's previous value.
 
         `until_revision` is the last revision that the caller needs, and etcd must already have reached it.
         The generator doesn't stop by itself. It eventually yields that revision or a later one, and the

@@ -89,8 +89,9 @@ class RestoreDetector:
         return max(guarded, key=lambda write: write.revision, default=None)
 
     def read_shows_restore(self, seen: int, current: int) -> bool:
-        """Returns whether etcd's revision has gone backwards, which means that etcd was restored. If so,
-        calls `on_restore`.
+        """Returns whether etcd's revision has gone backwards, which means that etcd was restored.
+
+        If so, it calls `on_restore`.
 
         `current` must come from a linearizable read that began after `seen` was observed.
         """
@@ -125,8 +126,7 @@ class RestoreDetector:
             raise
 
     async def check_history(self, read: ReadWriteId) -> None:
-        """Checks that etcd wasn't restored. To do so, it looks up the cache's most recent write in etcd's
-        history.
+        """Checks that etcd wasn't restored, by looking up the cache's most recent write in etcd's history.
 
         Raises Expired if etcd's history doesn't contain that write, and Unavailable if etcd can't be reached.
         """

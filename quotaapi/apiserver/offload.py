@@ -81,8 +81,9 @@ class ThreadOffload:
         return await self.run(size, function, *args, **kwargs)
 
     async def run(self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """Runs a function in a thread and returns its result. Raises ConnectionError if the pool
-        has been closed.
+        """Runs a function in a thread and returns its result.
+
+        Raises ConnectionError if the pool has been closed.
 
         Until the function returns, `size` bytes count towards the memory limit for large requests. This
         method doesn't enforce that limit. Only `begin` does.
@@ -115,8 +116,7 @@ class ThreadOffload:
 
     @contextmanager
     def count_waiting(self, size: int) -> Iterator[None]:
-        """Counts `size` bytes towards the memory limit for large requests, for the duration of
-        the `with` block.
+        """Counts `size` bytes towards the memory limit for large requests until the `with` block ends.
 
         Use this while a large request holds its memory and waits for a thread, a lock or etcd.
         """

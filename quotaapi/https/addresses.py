@@ -29,8 +29,9 @@ def bound_socket(address: str, port: int) -> socket.socket:
 
 
 def client_address(peer: str | None) -> str:
-    """Returns a client's IP address, converting an IPv4-mapped address such as `::ffff:10.0.0.1` to
-    `10.0.0.1`.
+    """Returns a client's IP address.
+
+    An IPv4-mapped address such as `::ffff:10.0.0.1` is converted to `10.0.0.1`.
 
     A socket that listens on both IPv4 and IPv6 reports IPv4 clients in the mapped form.
     """

@@ -93,8 +93,9 @@ class ServerConnection(web.RequestHandler):
         self._unauthenticated = unauthenticated
 
     def authenticated(self) -> None:
-        """Marks the connection as authenticated, so that the memory limit for unauthenticated clients no
-        longer applies.
+        """Marks the connection as authenticated.
+
+        The memory limit for unauthenticated clients then no longer applies to it.
         """
         self._unauthenticated.discard(self)
 

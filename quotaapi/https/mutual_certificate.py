@@ -17,8 +17,9 @@ from quotaapi.https.service_certificate import ServiceCertificate, is_usable
 
 
 def current_or_new_files(found: Mapping[str, bytes], names: Sequence[str], now: datetime) -> dict[str, bytes]:
-    """Returns the files for mutual TLS (`ca.crt`, `ca.key`, `tls.crt` and `tls.key`), creating or renewing
-    them as needed.
+    """Returns the files for mutual TLS, creating or renewing them as needed.
+
+    The files are `ca.crt`, `ca.key`, `tls.crt` and `tls.key`.
 
     The result maps file names to PEM contents. `names` are the DNS names for which the certificate must be
     valid. `found` contains any existing files, which are reused if they are usable and not about to expire.

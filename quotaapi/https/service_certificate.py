@@ -69,8 +69,9 @@ def is_usable(certificate: ServiceCertificate, names: Sequence[str], now: dateti
 
 
 def names_of(certificate: ServiceCertificate) -> Sequence[str]:
-    """Returns the DNS names and IP addresses in a certificate. The result is empty if the certificate can't
-    be parsed.
+    """Returns the DNS names and IP addresses in a certificate.
+
+    The result is empty if the certificate can't be parsed.
     """
     try:
         leaf = x509.load_pem_x509_certificate(certificate.cert)

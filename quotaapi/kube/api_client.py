@@ -82,8 +82,9 @@ class _KubeRequest:
 
 
 class KubeClient:
-    """A client for one API server. Create it with `connect` in a running event loop, and `close` it when
-    you're done.
+    """A client for one API server.
+
+    Create it with `connect` in a running event loop, and `close` it when you're done.
 
     `namespace` is the default namespace, which comes from the kubeconfig's context or from the pod.
     """
@@ -119,8 +120,9 @@ class KubeClient:
 
     @classmethod
     def anonymous(cls, server: str, ca_file: Path, monotonic: Callable[[], float]) -> "KubeClient":
-        """Returns a client that has no credentials of its own. Call `with_token` on it to make requests as a
-        user.
+        """Returns a client that has no credentials of its own.
+
+        Call `with_token` on it to make requests as a user.
 
         The client has no connection limit, so the caller must limit the number of requests. Raises OSError if
         `ca_file` can't be used.

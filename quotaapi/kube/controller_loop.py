@@ -39,8 +39,9 @@ _FAILURES: Final = metrics.counter(
 
 
 class ControllerLoop(Generic[K]):
-    """Calls `reconcile` for each key that is added. Up to `workers` calls run at a time, but never two for
-    the same key.
+    """Calls `reconcile` for each key that is added.
+
+    Up to `workers` calls run at a time, but never two for the same key.
 
     `expected` lists the errors that can occur even without a bug, such as outages. Any other error is logged
     with its traceback. `name` is used as a metric label. `clock` is required if `reconcile` returns

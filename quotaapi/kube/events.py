@@ -32,8 +32,9 @@ is added.
 
 @valueclass
 class ClusterEvent:
-    """A Kubernetes Event that is waiting to be created. `involved` is a reference to the object that
-    it is about.
+    """A Kubernetes Event that is waiting to be created.
+
+    `involved` is a reference to the object that it is about.
 
     If the event can't be created by the time `until`, it is dropped. By default, an object gets only one
     Event per reason and hour. To get more, give each event a different `occurrence` string.
@@ -148,8 +149,9 @@ class EventRecorder:
             self.offer(event)
 
     async def _create(self, event: ClusterEvent) -> bool:
-        """Tries to create an event. Returns False if the cluster is unavailable and the caller should try
-        again.
+        """Tries to create an event.
+
+        Returns False if the cluster is unavailable and the caller should try again.
 
         An event that the cluster refuses isn't worth retrying, so the result is True in that case.
         """

@@ -226,8 +226,9 @@ class Informer(Generic[T]):
             self.is_watching = False
 
     async def _watch(self, version: str) -> str:
-        """Runs one watch and applies its events. Returns the resourceVersion to resume from, or ""
-        to list again.
+        """Runs one watch and applies its events.
+
+        Returns the resourceVersion to resume from, or "" to list again.
 
         If a watch ends early, etcd might have been restored from a backup. Our resourceVersion could then be
         ahead of etcd's, and a resumed watch would deliver no events. So in that case, we list again.

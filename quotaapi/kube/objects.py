@@ -14,8 +14,9 @@ async def find(client: KubeClient, path: str) -> Object | None:
 
 
 async def find_by_list(client: KubeClient, collection: str, name: str) -> Object | None:
-    """Returns the named object, or None if it doesn't exist. Unlike `find`, this only requires the `list`
-    permission.
+    """Returns the named object, or None if it doesn't exist.
+
+    Unlike `find`, this only requires the `list` permission.
     """
     query = {"fieldSelector": f"metadata.name={escape_field_value(name)}"}
     found = await _unless_missing(client, "GET", collection, query)

@@ -1,5 +1,4 @@
-"""Determines which quotas select a namespace, by matching the quotas' selectors against
-the namespace's labels.
+"""Determines which quotas select a namespace, by matching their selectors against its labels.
 
 The resulting list of quotas is called the namespace's *selection*. It is stored in the namespace's ledger.
 """
@@ -65,8 +64,9 @@ class SelectionResolver:
         return selectors.select(namespace, found, None)
 
     async def selectors(self) -> Selectors:
-        """Returns the newest quota selectors that this replica knows. The quotas are only listed again after
-        a change.
+        """Returns the newest quota selectors that this replica knows.
+
+        The quotas are only listed again after a change.
         """
         marker = (await self._transactor.newest((SELECTORS,)))[SELECTORS].record
         if marker != self._selectors.marker:
@@ -82,8 +82,7 @@ class SelectionResolver:
         return None if record is None else self._views.selection(record)
 
     async def _is_replaced(self, stored: Selection) -> bool:
-        """Reports whether a namespace seems to have been deleted and recreated since its list of
-        quotas was stored.
+        """Reports whether a namespace seems to have been recreated since its list of quotas was stored.
 
         It compares the uid in `stored` with the uid of the cached namespace.
         """

@@ -1,5 +1,6 @@
-"""Keeps meters from reserving quota for new pods just after etcd was restored. At that time, a full quota can
-look empty.
+"""Keeps meters from reserving quota for new pods just after etcd was restored.
+
+At that time, a full quota can look empty.
 
 Suppose that a backup is taken, more pods are created, and then the backup is restored. Those pods keep
 running, but their claims are lost. The meters repair this as follows:
@@ -58,9 +59,7 @@ class GuardedClaimKind(ClaimKind):
 
 
 def _reserves(claim: Object, old: Object | None) -> bool:
-    """Reports whether a claim belongs to a meter, and this request increases an amount that the claim counts
-    against quotas.
-    """
+    """Reports whether this request increases an amount that a meter's claim counts against quotas."""
     before = decode(charged_of(old)) if old else {}
     after = decode(charged_of(claim))
     return is_metered(claim) and any(after[metric] > before.get(metric, ZERO) for metric in after)

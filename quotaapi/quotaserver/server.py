@@ -1,5 +1,6 @@
-"""Assembles the quota server by adding quota admission, plugins, computed kinds and subresources to the
-generic server.
+"""Assembles the quota server.
+
+It adds quota admission, plugins, computed kinds and subresources to the generic server.
 """
 
 import asyncio
@@ -99,8 +100,9 @@ anything else stops.
 async def serve(
     config: QuotaConfig, stop: asyncio.Event, post_start: PostStartHook, clock: Callable[[], datetime]
 ) -> None:
-    """Runs the server until `stop` is set or one of its tasks fails. `clock` supplies the time for objects
-    and ledgers.
+    """Runs the server until `stop` is set or one of its tasks fails.
+
+    `clock` supplies the time for objects and ledgers.
     """
     group = api_group(config.currency)
     await lifecycle.serve(config, group, partial(_implement, config, post_start), stop, clock)

@@ -108,8 +108,7 @@ class CacheWatcher:
         self._wake()
 
     def release(self, floor: int) -> None:
-        """Ends the watcher with QueueFull if it still has undelivered events at or before
-        the version `floor`.
+        """Ends the watcher with QueueFull if it has undelivered events at or before the version `floor`.
 
         Call this when the cache has dropped the events up to `floor`, so that a slow watcher doesn't keep
         them in memory.
@@ -229,8 +228,9 @@ class Fanout:
         self._fail_all(Expired("the watch cache was rebuilt"))
 
     def stop(self, why: str = "the watch cache has stopped") -> None:
-        """Ends all watchers with Unavailable. No events are lost, because clients can resume later or on
-        another replica.
+        """Ends all watchers with Unavailable.
+
+        No events are lost, because clients can resume later or on another replica.
         """
         self._fail_all(Unavailable(why))
 
@@ -240,7 +240,8 @@ class Fanout:
                 watcher.fail(failure)
 
     def __len__(self) -> int:
-        """Returns the number of watches that are receiving live events. Watches that are still catching up
-        don't count.
+        """Returns the number of watches that are receiving live events.
+
+        Watches that are still catching up don't count.
         """
         return sum(len(watchers.all) for watchers in self._watchers.values())

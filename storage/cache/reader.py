@@ -146,8 +146,9 @@ class CacheReader:
     async def _resume(
         self, prefix: str, since: int, wanted: EventFilter | None, required_field: FieldValue | None
     ) -> CacheSubscription:
-        """Starts a watch for the events after version `since`. If etcd hasn't reached that version yet, it
-        waits first.
+        """Starts a watch for the events after version `since`.
+
+        If etcd hasn't reached that version yet, it waits first.
         """
         if not await self._freshness.wait_until_synced():
             raise Unavailable("the watch cache has not been loaded")

@@ -1,5 +1,6 @@
-"""Keeps the watch cache in sync with etcd, by listing all keys at one revision and then applying every later
-event.
+"""Keeps the watch cache in sync with etcd.
+
+It lists all keys at one revision, and then applies every later event.
 
     pending ---- loaded -----> ready ---- run() ends ---> stopped
        ^                         |

@@ -38,8 +38,9 @@ class ResourceStore:
         return self.extract(record.key, record.object())
 
     def put(self, entry: CachedObject) -> Facts | None:
-        """Stores an entry. Returns the labels, fields and index values of the entry that it replaces, or None
-        if the key is new.
+        """Stores an entry.
+
+        Returns the labels, fields and index values of the entry that it replaces, or None if the key is new.
         """
         key = entry.record.key
         before = self.entries.get(key)

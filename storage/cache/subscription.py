@@ -1,5 +1,6 @@
-"""Serves one client watch. It first delivers the past events that the client has missed, and then new events
-as they occur.
+"""Serves one client watch.
+
+It first delivers the past events that the client has missed, and then new events as they occur.
 
 The cache keeps a *window* of recent events, and the *fan-out* puts each new event into the queues of the
 watches that have joined it. Where a watch gets its events from depends on how far it has come:
@@ -131,8 +132,9 @@ class CacheSubscription:
         return ()
 
     def _join_if_near(self) -> bool:
-        """Switches to live events from the fan-out if the watch has nearly caught up. Returns whether it is
-        now live.
+        """Switches to live events from the fan-out if the watch has nearly caught up.
+
+        Returns whether the watch is now live.
         """
         if self._watcher is not None:
             return True

@@ -1,5 +1,6 @@
-"""The data structure of the watch cache: the value of every key, and recent events. It uses no
-asyncio or clock.
+"""The data structure of the watch cache, which holds the value of every key and the recent events.
+
+It uses neither asyncio nor a clock.
 
 The reflector feeds it whole revisions in order: first a list at one revision (`load`), and then the events of
 each later revision (`apply`). After each call, the cache contains the state at `revision`. Each resource also
@@ -153,8 +154,9 @@ class WatchCache:
     def entries(
         self, prefix: str, start_after: str = "", required_field: FieldValue | None = None
     ) -> list[CachedObject]:
-        """Returns the objects under `prefix`, in key order. The list is a copy, so later updates don't change
-        it.
+        """Returns the objects under `prefix`, in key order.
+
+        The list is a copy, so later updates don't change it.
 
         `prefix` normally selects a resource, or a resource in one namespace. For any other prefix, the result
         contains the hidden records under it, with empty `Facts`. Objects that don't have the `required_field` may be
@@ -234,8 +236,7 @@ def concerns(event: Event, prefix: str, wanted: EventFilter | None) -> bool:
 
 
 def event_filter(predicate: Predicate | None, *, spec_changes_only: bool = False) -> EventFilter | None:
-    """Returns a function that tells whether a watch should receive an event. Returns None if no filter is
-    needed.
+    """Returns a function that tells whether a watch should receive an event, or None if no filter is needed.
 
     With `spec_changes_only`, updates that don't change an object's generation are skipped. They are still
     delivered if they make the object start or stop matching `predicate`.

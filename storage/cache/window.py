@@ -19,8 +19,7 @@ Records can share a short header, but each long one takes up its own memory.
 
 
 def value_bytes(record: Record | None, facts: Facts | None) -> int:
-    """Estimates how many bytes of memory a record uses, together with its extracted labels
-    and fields (`facts`).
+    """Estimates how many bytes of memory a record and its extracted labels and fields (`facts`) use.
 
     Returns 0 if either is None.
     """

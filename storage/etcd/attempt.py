@@ -130,8 +130,9 @@ class Attempt:
         self._known_write = store.restores.newest_write(group.guards)
 
     async def run(self) -> Sequence[Pending]:
-        """Sends the group and sets the transactions' outcomes. Returns the transactions that must be sent
-        again.
+        """Sends the group and sets the transactions' outcomes.
+
+        Returns the transactions that must be sent again.
 
         Raises TooLarge if etcd rejects the request because of its size. In that case, no outcome has been
         set.
@@ -214,8 +215,7 @@ class Attempt:
                 member.outcome.set_result(committed)
 
     async def _raise_conflicts(self, found: Mapping[str, wire.Message], revision: int) -> Sequence[Pending]:
-        """Fails each transaction that required one of the keys in `found` to be unchanged.
-        Returns the other transactions.
+        """Fails each transaction that required a key in `found` to be unchanged, and returns the others.
 
         `found` contains the keys that have changed, as read at `revision`. The failed transactions get a
         TransactionConflict as their outcome. This method doesn't raise it, but can raise Unavailable or
@@ -239,8 +239,9 @@ class Attempt:
         error: TransactionError | StorageError,
         if_not_applied: Callable[[], Awaitable[Sequence[Pending]]] | None = None,
     ) -> Sequence[Pending]:
-        """Handles an unclear response by finding out whether the Txn was applied. Returns the transactions to
-        send again.
+        """Handles an unclear response by finding out whether the Txn was applied.
+
+        Returns the transactions to send again, which depend on what happened to the Txn:
 
         * If it was applied, its transactions succeed, and the result is empty.
         * If it wasn't, all of its transactions are returned. The caller can override this by passing the

@@ -252,8 +252,7 @@ class Client:
 
     @contextmanager
     def _exchange(self, endpoint: _Endpoint) -> Iterator[None]:
-        """A context manager that wraps one request to `endpoint`. It counts the request and handles
-        connection errors.
+        """A context manager that counts one request to `endpoint` and handles its connection errors.
 
         After a connection error, the endpoint is avoided for a while, and the error is raised as a storage
         error.

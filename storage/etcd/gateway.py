@@ -24,8 +24,9 @@ _MAX_PATH_BYTES: Final = 103
 
 
 class SocketPath:
-    """Provides a path to a Unix socket that is short enough to connect to. It is valid until `close` is
-    called.
+    """Provides a path to a Unix socket that is short enough to connect to.
+
+    The path is valid until `close` is called.
 
     If the socket's own path is too long, a symbolic link in a private temporary directory is used instead.
     """

@@ -1,5 +1,4 @@
-"""Works out whether an etcd transaction (Txn) was applied, after etcd has reported that its conditions
-weren't met.
+"""Works out whether a transaction (Txn) was applied, after etcd has reported that its conditions weren't met.
 
 That response doesn't settle the question, because a proxy or a library might have sent the same request
 twice. The other copy might have been applied already, or might still arrive. The Txn's callers must then not
@@ -51,8 +50,7 @@ class GuardState:
         return 0
 
     def inapplicable_after(self) -> int | None:
-        """Returns a revision after which the Txn can no longer be applied, even if its request was
-        duplicated.
+        """Returns a revision after which the Txn can no longer be applied, even if its request was duplicated.
 
         The result tells the caller what to do next:
 

@@ -44,8 +44,9 @@ class EtcdLeases:
         return found[key].mod_revision
 
     async def take(self, key: str, lease: str, body: bytes) -> int:
-        """Creates `key` and attaches it to a lease. Returns its mod_revision, or 0 if somebody else holds the
-        key.
+        """Creates `key` and attaches it to a lease.
+
+        Returns the key's mod_revision, or 0 if somebody else holds the key.
 
         If this raises Unavailable, the key may still have been created, so `lease` must not be used again.
         """

@@ -81,8 +81,7 @@ def txn_id_of(value: bytes) -> bytes:
 
 
 def write_id_of(value: bytes) -> bytes:
-    """Returns the bytes that identify the write that stored `value`, or empty bytes if the value
-    isn't a record.
+    """Returns the bytes that identify the write that stored `value`, or empty bytes if it isn't a record.
 
     They run from the start of the value to the last digit of the Txn's ID. That is one byte less than
     `write_id` returns, so only compare the result with other results of this function.

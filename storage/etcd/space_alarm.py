@@ -69,8 +69,9 @@ class SpaceAlarm:
         self.full = True
 
     async def check(self) -> None:
-        """Reads the status of one etcd member, and updates the alarm's state from it. This works even without
-        a quorum.
+        """Reads the status of one etcd member, and updates the alarm's state from it.
+
+        This works even without a quorum.
 
         If the request fails, the state is left unchanged.
         """

@@ -42,8 +42,9 @@ def _id_record(answer: wire.Message) -> Record | None:
 
 
 class EtcdStore:
-    """Provides access to the keys under `prefix` in etcd. Keys in arguments and results are relative to the
-    prefix.
+    """Provides access to the keys under `prefix` in etcd.
+
+    Keys in arguments and results are relative to the prefix.
 
     `read`, `range`, `current_revision`, `events` and `history` are documented in `storage.interface.Backend`.
     """
@@ -135,8 +136,9 @@ class EtcdStore:
     async def _records(
         self, kvs: Sequence[wire.Message], revision: int, *, is_cached: bool = False
     ) -> Sequence[Record]:
-        """Decodes key-value pairs that etcd had at `revision`. It also remembers which writes stored the values,
-        to detect a later restore of etcd.
+        """Decodes key-value pairs that etcd had at `revision`.
+
+        It also remembers which writes stored the values, to detect a later restore of etcd.
         """
         decoded = []
         writes = []
@@ -312,8 +314,9 @@ class EtcdStore:
             return b""
 
     async def raw_events(self, after_revision: int, *, previous: bool = False) -> AsyncGenerator[RawRevision, None]:
-        """Like `events`, but yields the events undecoded. If `previous` is set, each includes the key's
-        previous value.
+        """Like `events`, but yields the events undecoded.
+
+        If `previous` is set, each event includes the key's previous value.
         """
         cluster_id = self.cluster_id
         request = {

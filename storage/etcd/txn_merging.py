@@ -1,5 +1,6 @@
-"""Merges several of the server's transactions into a group that is sent as one etcd transaction,
-called a *Txn*.
+"""Merges several of the server's transactions into a group.
+
+The group is sent as one etcd transaction, which is called a *Txn*.
 
 A transaction *guards* a key if it requires that key to have a certain revision. Each guard becomes one of the
 Txn's conditions, which etcd calls *compares*. Every Txn is also conditional on the *epoch key*, so writing
@@ -164,8 +165,9 @@ class Group:
         return bool(self.written) and not self.replaces
 
     def fits(self, pending: Pending) -> bool:
-        """Returns whether `pending` can be added without exceeding the limits. An empty group accepts any
-        transaction.
+        """Returns whether `pending` can be added without exceeding the limits.
+
+        An empty group accepts any transaction.
         """
         return not self.members or (
             len(self.guards) + sum(key not in self.guards for key in pending.compares) <= self.limits.guards
@@ -241,8 +243,7 @@ class Group:
 
 
 def next_group(queue: Sequence[Pending], limits: TxnLimits) -> tuple[Group, list[Pending]]:
-    """Takes the next group of transactions from `queue`, and returns it along with
-    the remaining transactions.
+    """Splits `queue` into the next group of transactions and the remaining ones.
 
     The transactions in both results keep their order. If two transactions share a key, the later one never
     overtakes the earlier one.

@@ -89,8 +89,9 @@ class EtcdWatch:
             check_revision(self._last, await self._store.current_revision())
 
     async def next(self) -> Sequence[RawRevision]:
-        """Waits for the next message from etcd. Returns the revisions that are now complete, each with its
-        events.
+        """Waits for the next message from etcd.
+
+        Returns the revisions that are now complete, each with its events.
 
         The result can be empty, for example after a silence. A revision without events is a progress
         notification.
@@ -169,8 +170,9 @@ def _by_revision(events: Sequence[wire.Message]) -> list[RawRevision]:
 
 
 def decode_history_event(relative_key: Callable[[bytes], str], raw: wire.Message, index: int) -> HistoryEvent:
-    """Decodes a past event together with the key's previous value. `index` is the event's position in its
-    revision.
+    """Decodes a past event together with the key's previous value.
+
+    `index` is the event's position in its revision.
 
     Raises Expired if the previous value has been compacted. etcd doesn't report this, and just omits
     `prev_kv`, as it does for a newly created key. The two cases are told apart by the key's `version`, which

@@ -22,8 +22,9 @@ class ClusterCollection(Informer[Object]):
         return iter(self.values.values())
 
     def in_namespace(self, namespace: str) -> Sequence[Object]:
-        """Returns the objects in a namespace, sorted by name. Pass an empty `namespace` to get cluster-scoped
-        objects.
+        """Returns the objects in a namespace, sorted by name.
+
+        Pass an empty `namespace` to get cluster-scoped objects.
         """
         return [self.values[key] for key in sorted(self._by_namespace.get(namespace, ()))]
 

@@ -1,5 +1,6 @@
-"""Watches the parameter objects (params) of admission policies. Params can be of any kind that
-the cluster serves.
+"""Watches the parameter objects (params) of admission policies.
+
+Params can be of any kind that the cluster serves.
 
 Most policies in a cluster are for other API groups, so nothing is watched until a request needs it.
 

@@ -62,8 +62,7 @@ class ClusterSource:
         return self._informers[path]
 
     def check(self) -> str:
-        """Returns the reason why /readyz should fail, or an empty string if all required collections have
-        synced.
+        """Returns the reason why /readyz should fail, or an empty string if all required collections have synced.
 
         Params aren't checked, because a misconfigured param should affect only its own policy.
         """

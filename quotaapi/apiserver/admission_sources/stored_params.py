@@ -19,8 +19,9 @@ def stored_kinds(resources: Iterable[Resource]) -> Mapping[ParamKind, Resource]:
 
 
 class WithStoredParams:
-    """A ConfigurationSource that serves params of this server's own kinds, and delegates everything else to
-    `source`.
+    """A ConfigurationSource that serves params of this server's own kinds.
+
+    It delegates everything else to `source`.
     """
 
     def __init__(self, source: ConfigurationSource, reader: Reader, resources: Iterable[Resource]) -> None:

@@ -22,8 +22,9 @@ Subject = tuple[str, tuple[str, ...]]
 
 @valueclass
 class PeerIdentity:
-    """The subject of a connection's client certificate. Which field is set depends on who
-    signed the certificate.
+    """The subject of a connection's client certificate.
+
+    Which field is set depends on who signed the certificate.
 
     A certificate from a client CA belongs to a user, so `client` is set. A certificate from the requestheader
     CA belongs to a front proxy, so `proxy` is set. Both are set only if one CA serves both purposes. If

@@ -70,9 +70,7 @@ class PeerVerifier:
         self._generation += 1
 
     def of_request(self, request: web.BaseRequest) -> PeerIdentity:
-        """Returns the client's identity, according to the certificate that it presented on this request's
-        connection.
-        """
+        """Returns the identity in the certificate that the client presented on this request's connection."""
         transport = request.transport
         connection = transport.get_extra_info("ssl_object") if transport is not None else None
         if connection is None:
@@ -110,8 +108,9 @@ class PeerVerifier:
 
 
 def subject_of(certificate: Mapping[str, Any]) -> Subject:
-    """Returns the subject of a certificate that `ssl` has decoded. As in Go, the last CN is used if there are
-    several.
+    """Returns the subject of a certificate that `ssl` has decoded.
+
+    As in Go, the last CN is used if there are several.
     """
     name = ""
     groups = []

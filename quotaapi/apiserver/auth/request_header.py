@@ -1,5 +1,6 @@
-"""Authenticates users from request headers. The headers are set by the front proxy, which is kube-apiserver's
-aggregation layer.
+"""Authenticates users from request headers.
+
+The headers are set by the front proxy, which is kube-apiserver's aggregation layer.
 
 The headers are trusted only if the connection's client certificate was signed by the requestheader CA and has
 an allowed name. On all other connections, they are ignored.

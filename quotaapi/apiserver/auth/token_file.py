@@ -31,8 +31,9 @@ class TokenFileAuthenticator:
 
     @classmethod
     def of_file(cls, path: Path, *, known_only: bool = False) -> "TokenFileAuthenticator":
-        """Creates an authenticator from a token file. Raises TokenFileError if it is invalid, or OSError if
-        unreadable.
+        """Creates an authenticator from a token file.
+
+        Raises TokenFileError if the file is invalid, or OSError if it can't be read.
         """
         with path.open(newline="", encoding="utf-8") as file:
             return cls(_users(file, str(path)), known_only=known_only)

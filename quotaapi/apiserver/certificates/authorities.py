@@ -102,8 +102,9 @@ class ServerCertificate:
         ]
 
     def is_valid_for(self, name: str) -> bool:
-        """Returns whether the certificate is valid for a host name. A wildcard matches only the first label
-        (RFC 6125).
+        """Returns whether the certificate is valid for a host name.
+
+        A wildcard matches only the first label (RFC 6125).
         """
         wildcard = f"*.{name.partition('.')[2]}"
         return any(listed.lower() in (name, wildcard) for listed in self.names)

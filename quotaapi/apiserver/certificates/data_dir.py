@@ -1,5 +1,6 @@
-"""Manages the certificates in the data directory. They are created at the first startup and reused
-afterwards.
+"""Manages the certificates in the data directory.
+
+They are created at the first startup and reused afterwards.
 
     ca.crt ca.key            the CA that signs the two certificates below
     server.crt server.key    the serving certificate for localhost, the loopback addresses and the bind address

@@ -1,5 +1,4 @@
-"""A second certificate verifier, for chains that kube-apiserver accepts but the
-`cryptography` library rejects.
+"""A second certificate verifier, for chains that kube-apiserver accepts but the `cryptography` library rejects.
 
 There are two such cases: a CA with an Ed25519 key, and X.509 version 1 certificates. `openssl x509 -req`
 issues version 1 certificates when it is given no extensions.
@@ -49,8 +48,7 @@ def valid_until(
     now: datetime,
     purpose: x509.ObjectIdentifier,
 ) -> datetime | None:
-    """Verifies the certificate chain from `leaf` to one of `roots`, and returns the chain's earliest expiry
-    time.
+    """Verifies the certificate chain from `leaf` to one of `roots`, and returns its earliest expiry time.
 
     `sent` contains the intermediate certificates, and `purpose` is the required extended key usage. Returns
     None if no valid chain is found.

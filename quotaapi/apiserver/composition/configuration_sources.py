@@ -41,8 +41,9 @@ class Sources:
 def build_sources(
     config: Config, served: Sequence[Resource], reader: Reader, cluster: "DelegatedAuth | None", tasks: ClusterTasks
 ) -> Sources:
-    """Builds the sources of admission configuration. They read from the cluster or, on a stand-alone server,
-    from the manifest folder.
+    """Builds the sources of admission configuration.
+
+    They read from the cluster or, on a stand-alone server, from the manifest folder.
 
     Raises ConfigFileError if the folder is invalid.
     """

@@ -30,8 +30,9 @@ RENEWAL_CHECK_SECONDS: Final = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class SecureServing:
-    """The server's TLS certificates and access control. When the client CA files change, `trust` is called
-    with the new CAs.
+    """The server's TLS certificates and access control.
+
+    When the client CA files change, `trust` is called with the new CAs.
     """
 
     access: AccessControl

@@ -36,8 +36,9 @@ class Audit:
 
 
 def with_audit(inner: Handler, audit: Audit) -> Handler:
-    """Wraps a handler to audit its requests. This must run after authentication, because the policy depends
-    on the user.
+    """Wraps a handler to audit its requests.
+
+    This must run after authentication, because the policy depends on the user.
     """
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
@@ -112,8 +113,9 @@ def _begin(exchange: Exchange, user: UserInfo, audit: Audit) -> AuditContext | N
 
 
 def _reference(info: RequestInfo) -> Object:
-    """Returns the `objectRef` for an audit event. It contains only the fields that can be derived from the
-    request path.
+    """Returns the `objectRef` for an audit event.
+
+    It contains only the fields that can be derived from the request path.
     """
     reference = {"resource": info.resource, "apiGroup": info.group, "apiVersion": info.version}
     if info.namespace:

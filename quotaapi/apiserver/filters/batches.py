@@ -1,5 +1,6 @@
-"""Serves batches. A *batch* is one HTTP request that carries several API requests, which are
-called its *items*.
+"""Serves batches of API requests.
+
+A *batch* is one HTTP request that carries several API requests, which are called its *items*.
 
 Batches are this project's own addition to the Kubernetes API. They let the items share one round
 trip through kube-apiserver.
@@ -76,8 +77,9 @@ def with_batches(inner: Handler, serve_item: Handler) -> Handler:
 
 
 async def _read(batch: Exchange) -> list[Any]:
-    """Reads the items of a batch. Raises a 400 error if the batch is invalid, and propagates errors from
-    `read_body`.
+    """Reads the items of a batch.
+
+    Raises a 400 error if the batch is invalid, and propagates errors from `read_body`.
     """
     if "dryRun" in batch.request.query:
         raise errors.bad_request("a batch cannot be a dry run, but each of its items can")

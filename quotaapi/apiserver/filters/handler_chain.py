@@ -129,8 +129,9 @@ def _with_outer_filters(handler: Handler, filters: Filters) -> Handler:
 
 
 def _audit_id_of_proxy(request: web.BaseRequest) -> str:
-    """Returns the audit ID sent by a proxy, if any. Reusing it lets the proxy's log be correlated with this
-    server's.
+    """Returns the audit ID sent by a proxy, if any.
+
+    Reusing it lets the proxy's log be correlated with this server's.
     """
     given = request.headers.get("Audit-Id", "")
     return given if len(given) <= _AUDIT_ID_LENGTH and given.isascii() else ""

@@ -1,5 +1,6 @@
-"""Logs requests using the same keys as kube-apiserver's `httplog`. The log entry for a slow request includes
-the duration of each step.
+"""Logs requests using the same keys as kube-apiserver's `httplog`.
+
+The log entry for a slow request includes the duration of each step.
 """
 
 import logging

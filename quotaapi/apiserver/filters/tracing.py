@@ -43,8 +43,7 @@ def with_tracing(inner: Handler, spans: SpanRecorder, identify: Identify) -> Han
 
 
 def _is_trusted(exchange: Exchange, identify: Identify) -> bool:
-    """Returns whether to honor the request's trace headers. Those headers let a client decide whether its
-    request is traced.
+    """Returns whether to honor the headers that let a client decide whether its request is traced.
 
     Only kube-apiserver and administrators are trusted. Otherwise, any client could force all of its requests
     to be traced.

@@ -77,8 +77,9 @@ def _generates_name(body: object) -> bool:
 
 
 def decode(store: StoreOptions, user: UserInfo, namespace: str, body: Decoded, options: WriteOptions) -> NewObject:
-    """Prepares a request body for admission by adding the server's metadata and defaults. The body is
-    modified in place.
+    """Prepares a request body for admission by adding the server's metadata and defaults.
+
+    The body is modified in place.
     """
     resource = store.resource
     obj = decoding.body_object(resource, body)
@@ -105,8 +106,9 @@ def new_attributes(
     warnings: list[str],
     owners: FieldOwners,
 ) -> CreateAttributes:
-    """Sets the server-controlled metadata on a new object. Returns the attributes, which describe the request
-    to the admission plugins.
+    """Sets the server-controlled metadata on a new object.
+
+    Returns the attributes, which describe the request to the admission plugins.
 
     The attributes include `warnings`, which come from decoding the body, and `owners`, which computes the
     object's managedFields.
@@ -181,7 +183,8 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
 
 async def complete(store: StoreOptions, new: NewObject) -> CreateAttributes:
     """Runs mutating admission, defaulting and validation on a new object.
-    Raises StatusError if it is invalid.
+
+    Raises StatusError if the object is invalid.
 
     Returns the attributes that describe the request to the remaining admission steps. Use them instead of
     `new.attributes`, because a webhook might have changed the object's name.
@@ -209,8 +212,9 @@ def check_namespace(obj: Object, namespace: str) -> None:
 
 
 def _check_version(obj: Object) -> None:
-    """Refuses a new object that has a resourceVersion. The message is kube-apiserver's, but the code is 400
-    instead of 500.
+    """Refuses a new object that has a resourceVersion.
+
+    The message is kube-apiserver's, but the code is 400 instead of 500.
     """
     if obj["metadata"].get("resourceVersion", "0") != "0":
         raise errors.bad_request("resourceVersion should not be set on objects to be created")

@@ -1,5 +1,6 @@
-"""Turns a decoded document into an object of the resource's kind, and reports malformed, unknown and
-duplicate fields.
+"""Turns a decoded document into an object of the resource's kind.
+
+It also reports malformed, unknown and duplicate fields.
 
 The right error depends on where the document came from. A malformed request body is a 400. If a patch made
 the object malformed, it is a 422 that blames the patch. Callers therefore pass in a `Refusal` function, which
@@ -83,8 +84,9 @@ def patched_object(patched: object, refusal: Refusal) -> Object:
 
 
 def given_entries(obj: Object) -> Any:
-    """Returns the object's `managedFields` as the client sent them. Call this before `shape`, because `shape`
-    drops that field.
+    """Returns the object's `managedFields` as the client sent them.
+
+    Call this before `shape`, because `shape` drops that field.
     """
     given = obj.get("metadata")
     return given.get("managedFields", ABSENT) if isinstance(given, dict) else ABSENT
@@ -131,8 +133,9 @@ def _unknown_field(resource: Resource, path: str) -> str:
 
 
 def near_misses(resource: Resource, obj: Object, base: Record | None = None) -> list[str]:
-    """Returns a message for each likely misspelling of a field that affects quotas, such as
-    `workerPools` for `workers`.
+    """Returns a message for each likely misspelling of a field that affects quotas.
+
+    An example is `workerPools` instead of `workers`.
 
     Misspellings that are already in the stored object `base` aren't reported.
     """

@@ -212,8 +212,9 @@ async def _pace(records: Sequence[Record]) -> None:
 async def _delete_all(
     store: StoreOptions, user: UserInfo, records: Sequence[Record], options: DeleteOptions, warnings: list[str]
 ) -> list[Record]:
-    """Deletes the objects concurrently, adds their warnings to `warnings`, and returns the records that were
-    deleted.
+    """Deletes the objects concurrently, and returns the records that were deleted.
+
+    The warnings from the deletions are added to `warnings`.
 
     If one deletion fails, this still waits for all the others before it raises the error.
     """

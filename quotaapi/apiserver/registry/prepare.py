@@ -41,8 +41,9 @@ def before_admission(attributes: WriteAttributes) -> SchemaFindings:
 
 
 def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> None:
-    """Applies defaults and validates the object after mutating admission. Raises a 422 error that lists every
-    problem.
+    """Applies defaults and validates the object after mutating admission.
+
+    Raises a 422 error that lists every problem.
     """
     resource = attributes.resource
     new = attributes.obj
@@ -109,8 +110,9 @@ def keep_status(resource: Resource, new: Object, old: Object) -> None:
 
 
 def keep_server_status(resource: Resource, new: Object, old: Object) -> None:
-    """Copies the `status` fields that only the server can set, such as a quota's `status.used`, from
-    `old` to `new`.
+    """Copies the `status` fields that only the server can set from `old` to `new`.
+
+    A quota's `status.used` is one such field.
 
     This keeps clients from changing those fields, even through the status subresource.
     """

@@ -33,8 +33,7 @@ async def list_page(store: StoreOptions, namespace: str, query: ListQuery) -> Pa
 
 
 async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) -> Page:
-    """Serves a list request by reading a single object directly. This is used if the query can match
-    no other object.
+    """Serves a list request that can match only one object, by reading that object directly.
 
     The function first gets etcd's current resourceVersion, and then reads the object. The object might have
     changed in between, so the list gets either etcd's version or the object's, whichever is higher. This way,
@@ -51,8 +50,9 @@ async def _list_one(store: StoreOptions, key: str, predicate: Predicate | None) 
 
 @asynccontextmanager
 async def watch(store: StoreOptions, namespace: str, query: ListQuery, since: int) -> AsyncIterator[Subscription]:
-    """Opens a watch subscription. Storage errors are raised as StatusError, both on opening and while reading
-    events.
+    """Opens a watch subscription.
+
+    Storage errors are raised as StatusError, both on opening and while reading events.
     """
     events = store.reader.watch(
         _prefix(store, namespace),

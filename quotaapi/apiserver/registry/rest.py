@@ -52,8 +52,9 @@ class DeletedPage(Page):
 
 
 class Rest(Protocol):
-    """The API verbs of one resource. They raise StatusError on failure, and callers needn't handle any other
-    exception.
+    """The API verbs of one resource.
+
+    They raise StatusError on failure, and callers needn't handle any other exception.
     """
 
     resource: Resource

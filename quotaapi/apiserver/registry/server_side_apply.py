@@ -72,8 +72,9 @@ def _applied(store: StoreOptions, target: Target, live: Object | None, config: D
 
 
 def _field_warnings(resource: Resource, config: Decoded, target: Target) -> list[str]:
-    """Returns warnings about misspelled or duplicate fields. With strict field validation, raises a 400 error
-    instead.
+    """Returns warnings about misspelled or duplicate fields.
+
+    With strict field validation, it raises a 400 error instead.
     """
     validation = target.options.field_validation
     if validation == "Ignore":

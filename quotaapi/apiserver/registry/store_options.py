@@ -1,5 +1,6 @@
-"""The dependencies of a `Store`, which implements the API verbs for one resource. The `composition` package
-assembles them.
+"""The dependencies of a `Store`, which implements the API verbs for one resource.
+
+The `composition` package assembles them.
 
 Admission is one of these dependencies, so that this package doesn't have to import its implementation.
 `mutate` and `validate` run the admission plugins. `final_admission` then checks the quotas and
@@ -75,8 +76,9 @@ class StoreOptions:
         return known.record
 
     async def is_current(self, key: str, record: Record | None) -> bool:
-        """Asks etcd whether `record` is still the latest version of the object. Pass None to ask whether the
-        object is still absent.
+        """Asks etcd whether `record` is still the latest version of the object.
+
+        Pass None to ask whether the object is still absent.
 
         Normally, the commit detects that a request was based on an outdated version. A request that is
         refused or changes nothing has no commit, so call this before responding to such a request.

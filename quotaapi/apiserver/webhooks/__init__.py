@@ -1,5 +1,6 @@
-"""Calls admission webhooks, with the same behavior and messages as
-`k8s.io/apiserver/pkg/admission/plugin/webhook`.
+"""Calls admission webhooks.
+
+The behavior and the messages are the same as in `k8s.io/apiserver/pkg/admission/plugin/webhook`.
 
     plugins         the mutating and validating plugins, which determine the order of calls
     configured      tracks the configured webhooks, and decides which ones match a request

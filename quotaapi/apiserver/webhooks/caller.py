@@ -88,8 +88,9 @@ class WebhookCaller:
         self._unanswered: Counter[tuple[str, str]] = Counter()
 
     def waiting(self) -> int:
-        """Estimates how many API requests are waiting for a webhook. These requests are exempt from the
-        in-flight limit.
+        """Estimates how many API requests are waiting for a webhook.
+
+        These requests are exempt from the in-flight limit.
 
         The estimate is the number of unanswered calls to the busiest webhook. A sum over all webhooks would
         be too high, because one request can wait for several webhooks at once.

@@ -56,8 +56,9 @@ class ConfiguredWebhooks:
         source.follow(kind, self._replace)
 
     def all(self) -> Sequence[ConfiguredWebhook]:
-        """Returns the webhooks in the order in which to call them. A webhook is only included if it has a
-        rule for this API group.
+        """Returns the webhooks in the order in which to call them.
+
+        A webhook is only included if it has a rule for this API group.
 
         Raises a 503 error if the webhook configurations haven't been loaded yet.
         """
@@ -66,8 +67,9 @@ class ConfiguredWebhooks:
         return self._webhooks
 
     async def selects(self, webhook: ConfiguredWebhook, attributes: Attributes) -> bool:
-        """Returns whether a webhook's rules and selectors match a request. Raises StatusError if that can't
-        be determined.
+        """Returns whether a webhook's rules and selectors match a request.
+
+        Raises StatusError if that can't be determined.
         """
         criteria = webhook.criteria
         if not criteria.matches(attributes):

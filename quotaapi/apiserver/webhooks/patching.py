@@ -36,8 +36,7 @@ _INVALID_ENTRIES: Final = (
 
 
 def draft_of(attributes: WriteAttributes) -> WriteAttributes:
-    """Returns the draft that mutating webhooks get to see. In the draft, the object looks as it
-    would in kube-apiserver.
+    """Returns the draft that mutating webhooks see, in which the object looks as it would in kube-apiserver.
 
     For example, a new object has no uid or generated name yet. The draft contains a shallow copy
     of the object.
@@ -94,8 +93,7 @@ def patched(draft: WriteAttributes, patch: Patch, webhook: str) -> Object | None
 
 
 def adopt(attributes: WriteAttributes, new: Object) -> None:
-    """Replaces the contents of `attributes.obj` with `new`, which is the object that the webhooks have
-    patched.
+    """Replaces the contents of `attributes.obj` with `new`, the object that the webhooks have patched.
 
     Unknown fields and changes to server-controlled fields are dropped. Raises StatusError if a field has the
     wrong type, or if the namespace or resourceVersion was changed. Renaming an existing object is refused

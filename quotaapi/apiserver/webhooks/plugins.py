@@ -77,8 +77,7 @@ class MutatingAdmissionWebhook:
         return True
 
     async def _adopt(self, attributes: Attributes, draft: Attributes) -> bool:
-        """Copies the webhooks' changes from `draft` to the real object, and runs the built-in mutating
-        plugins again.
+        """Copies the webhooks' changes from `draft` to the real object, and reruns the built-in mutating plugins.
 
         Returns whether those plugins changed the object any further.
         """

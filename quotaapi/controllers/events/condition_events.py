@@ -28,8 +28,9 @@ def condition_events(
     due: Callable[[Object, datetime], ClusterEvent | None],
     recorder: EventRecorder,
 ) -> Controller:
-    """Returns a controller that reports condition changes as Kubernetes events. It watches the objects of the
-    resource `plural`.
+    """Returns a controller that reports condition changes as Kubernetes events.
+
+    It watches the objects of the resource `plural`.
 
     `due` is called with an object and the current time, and returns the event to create, or None.
     """

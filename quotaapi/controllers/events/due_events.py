@@ -1,5 +1,6 @@
-"""Computes which Kubernetes events should be created for a stored object at a given time. It has no side
-effects.
+"""Computes which Kubernetes events should be created for a stored object at a given time.
+
+This module has no side effects.
 
 An event becomes *due* when the change that it reports happens, and stays due for the duration `RECENT`. A new
 leader creates all events that are due, in case its predecessor missed some. The cluster recognises duplicates
@@ -104,8 +105,9 @@ def _due_notice(expires: datetime, now: datetime) -> int:
 
 
 def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
-    """Returns the event that warns about a shoot's upcoming expiration, if one is due. The expiration must be
-    in the future.
+    """Returns the event that warns about a shoot's upcoming expiration, if one is due.
+
+    The expiration must be in the future.
     """
     expires = parse_rfc3339(shoot["metadata"]["annotations"][EXPIRATION])
     hours = _due_notice(expires, now)

@@ -91,8 +91,9 @@ def _is_owner(record: Record | None, owner: Owner) -> bool:
 
 
 async def _release(context: ControllerContext, claim: Record) -> None:
-    """Deletes a claim and removes the meter's finalizer from it. This fails if the claim has changed since it
-    was read.
+    """Deletes a claim and removes the meter's finalizer from it.
+
+    This fails if the claim has changed since it was read.
     """
     unchanged = DeleteOptions(resource_version=str(claim.resource_version), release_finalizer=True)
     await context.delete(USER, claim.key, unchanged)

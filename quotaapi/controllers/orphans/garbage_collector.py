@@ -145,8 +145,9 @@ class _GarbageCollector:
 
 
 async def _read_owner(rest: Rest, namespace: str, name: str) -> dict[str, _OwnerState]:
-    """Reads an owner, and returns a dict that maps its uid to its state. The dict is empty if the owner does
-    not exist.
+    """Reads an owner, and returns a dict that maps its uid to its state.
+
+    The dict is empty if the owner does not exist.
     """
     try:
         record = await rest.get(namespace if rest.resource.namespaced else "", name)

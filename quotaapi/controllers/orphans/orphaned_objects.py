@@ -29,8 +29,7 @@ _ORPHANED = metrics.gauge(
 async def report_orphaned_objects(
     context: ControllerContext, namespaces: NamespaceLookup, interval_seconds: float
 ) -> None:
-    """Periodically looks for objects whose namespace no longer exists, and reports them in the log and in a
-    metric.
+    """Periodically reports the objects whose namespace no longer exists, in the log and in a metric.
 
     It runs while this replica is the leader.
     """

@@ -115,8 +115,9 @@ class _Selections:
         """
 
     async def reconcile(self, _key: str) -> Again:
-        """Updates the list of quotas in each namespace's ledger, and then the quotas' `Ready` and `Enforced`
-        conditions.
+        """Updates the list of quotas in each namespace's ledger.
+
+        It then updates the quotas' `Ready` and `Enforced` conditions.
         """
         # The order of these reads ensures that the selectors are at least as new as the quotas, and the
         # ledgers at least as new as the selectors.
@@ -249,8 +250,9 @@ class _Selections:
         return has_reported
 
     def _selected_namespaces(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:
-        """Returns the Namespaces that each quota selects. The result is keyed by the quota's storage key.
-        Namespaces that aren't in the cache are left out.
+        """Returns the Namespaces that each quota selects.
+
+        The result is keyed by the quota's storage key. Namespaces that aren't in the cache are left out.
         """
         selected: dict[str, dict[str, Object]] = {}
         for name, selection in self._selected.items():

@@ -73,16 +73,15 @@ async def _reconcile(
 
 
 def _counted_by(quota: Object) -> set[str]:
-    """Returns the `count/...` names that a ResourceQuota limits. Only names for this API group's resources
-    are included.
+    """Returns the `count/...` names that a ResourceQuota limits.
+
+    Only names for this API group's resources are included.
     """
     return _COUNTED.keys() & dict_at(quota, "status", "hard").keys()
 
 
 def _corrections(context: ControllerContext, quota: Object) -> dict[str, str]:
-    """Checks the object counts in a ResourceQuota's `status.used`. Returns the correct value for each count
-    that is wrong.
-    """
+    """Returns the correct value for each object count that is wrong in a ResourceQuota's `status.used`."""
     used = {}
     for name in _counted_by(quota):
         resource = _COUNTED[name]

@@ -67,8 +67,9 @@ class ControllerContext:
         return records
 
     async def delete(self, user: UserInfo, key: str, options: DeleteOptions) -> Written:
-        """Deletes an object in the same way as a client would, so admission and finalizers apply. Raises
-        StatusError.
+        """Deletes an object in the same way as a client would, so admission and finalizers apply.
+
+        Raises StatusError.
         """
         plural, namespace, name = split_object_key(key)
         return await self.run_write(self.stores[plural].delete(user, namespace, name, options))

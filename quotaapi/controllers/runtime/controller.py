@@ -1,5 +1,6 @@
-"""Connects the server's controllers to the watch cache and to the reconcile loop
-(`quotaapi.kube.controller_loop`).
+"""Connects the server's controllers to the watch cache and to the reconcile loop.
+
+The loop itself is in `quotaapi.kube.controller_loop`.
 
 When this replica becomes the leader, a controller lists all the keys to reconcile. After that, each watch
 event queues the keys that the event affects. The watches are opened before the keys are listed, so no change

@@ -1,5 +1,6 @@
-"""Elects the replica that runs the controllers. The leader is the replica that holds the leader key in etcd.
-That key is attached to a lease.
+"""Elects the replica that runs the controllers.
+
+The leader is the replica that holds the leader key in etcd. That key is attached to a lease.
 
     a candidate   polls until the key is free, then obtains a lease and tries to take the key
     the leader    runs the controllers, renews the lease every third of its TTL, and checks that it still
@@ -191,8 +192,9 @@ class LeaderElector:
                 pause_seconds = TTL_SECONDS / 3
 
     async def _revoke(self, lease: str) -> None:
-        """Revokes the lease so that another replica can take over at once. If etcd is unreachable, the lease
-        is left to expire.
+        """Revokes the lease so that another replica can take over at once.
+
+        If etcd is unreachable, the lease is left to expire.
         """
         if lease:
             with suppress(TimeoutError, *FAILURES):

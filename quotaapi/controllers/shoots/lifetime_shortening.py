@@ -123,8 +123,7 @@ class _Shortening:
         return found
 
     async def _select(self, plural: str, index: str, values: set[str], work: Record) -> Sequence[Record]:
-        """Looks up objects of the resource `plural` in a watch cache index. Returns those that are indexed
-        under one of `values`.
+        """Returns the objects of the resource `plural` that the watch cache has indexed under one of `values`.
 
         The result is at least as recent as the record `work`.
         """

@@ -49,8 +49,9 @@ async def update_shoot(
 
 
 async def propose_expiration(context: ControllerContext, change: ExpirationChange) -> Proposal:
-    """Returns the proposed update for a change to a shoot's expiration. It first reads the records that the
-    change depends on.
+    """Returns the proposed update for a change to a shoot's expiration.
+
+    It first reads the records that the change depends on.
     """
     known: dict[str, Snapshot] = {}
     while missing := change.required_keys(known).missing:

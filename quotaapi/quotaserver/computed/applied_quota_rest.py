@@ -1,5 +1,6 @@
-"""Serves AppliedQuotas. An AppliedQuota shows a quota that applies to a namespace, and how much of it the
-namespace uses.
+"""Serves AppliedQuotas.
+
+An AppliedQuota shows a quota that applies to a namespace, and how much of it the namespace uses.
 
 AppliedQuotas are computed from the quotas, the bindings and the ledgers. A namespace's ledger also lists the quotas
 that select the namespace.
@@ -205,8 +206,9 @@ def _enforced(applied: Object, state: _State) -> Object:
 
 
 def _list_options(query: ListQuery) -> ListOptions:
-    """Returns the options for reading from storage. The query's limit and selectors are applied later, to the
-    result.
+    """Returns the options for reading from storage.
+
+    The query's limit and selectors are applied later, to the result.
 
     A query that has both a limit and a resourceVersion asks for exactly that version.
     """

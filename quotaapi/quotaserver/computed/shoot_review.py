@@ -197,8 +197,9 @@ class ShootReview:
 
 
 def review_status(refusal: StatusError | None, revision: int) -> Object:
-    """Builds a QuotaReview's status. `refusal` is the error that the request would get, or None if it is
-    allowed.
+    """Builds a QuotaReview's status.
+
+    `refusal` is the error that the request would get, or None if it is allowed.
 
     An error with the code 429 or 5xx is a failure of the server rather than an answer, so it is raised
     instead.

@@ -1,5 +1,4 @@
-"""Serves a few built-in Kubernetes APIs on a stand-alone server. Clients need these in addition to
-our API group.
+"""Serves the few built-in Kubernetes APIs that clients of a stand-alone server need besides our API group.
 
 For example, kubectl creates access reviews. It also fetches an object's namespace if the object isn't found.
 These APIs aren't listed in discovery.
@@ -53,8 +52,9 @@ def finder(authorizer: Authorizer) -> Find:
 
 
 async def _namespace(exchange: Exchange) -> web.StreamResponse:
-    """Serves a GET request for a namespace. A stand-alone server doesn't store namespaces, so every valid
-    name exists.
+    """Serves a GET request for a namespace.
+
+    A stand-alone server doesn't store namespaces, so every valid name exists.
     """
     representation = accepted(exchange.header("Accept"))
     found = {

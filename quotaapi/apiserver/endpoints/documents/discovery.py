@@ -47,8 +47,7 @@ def _document(document: Object) -> Handler:
 
 
 def _without_shapes(exchange: Exchange) -> str:
-    """Removes the media types for aggregated discovery from the request's Accept header, and
-    returns the rest.
+    """Returns the request's Accept header without the media types for aggregated discovery.
 
     For example, kubectl prefers `application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList`. It is
     safe to send the legacy document instead, because kubectl checks the Content-Type to see which

@@ -37,8 +37,9 @@ class Mutations:
         return self._running
 
     async def run(self, write: Coroutine[Any, Any, T]) -> T:
-        """Runs a mutation in its own task and returns its result. The mutation continues even if the caller
-        is cancelled.
+        """Runs a mutation in its own task and returns its result.
+
+        The mutation continues even if the caller is cancelled.
 
         Propagates any exception from `write`, and raises a 503 error if the server no longer accepts
         mutations.

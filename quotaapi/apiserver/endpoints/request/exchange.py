@@ -26,8 +26,9 @@ This is shorter than the request timeout, so that there is still time to send th
 
 @dataclass(frozen=True, slots=True)
 class BatchItem:
-    """The headers and body of one request within a batch. A batch is a single POST that carries
-    several API requests.
+    """The headers and body of one request within a batch.
+
+    A batch is a single POST that carries several API requests.
     """
 
     headers: Mapping[str, str]
@@ -126,8 +127,9 @@ async def _read(exchange: Exchange, max_bytes: int) -> bytes:
 
 
 async def _invite(request: web.BaseRequest) -> None:
-    """Sends `100 Continue` to tell the client to send its body. curl waits for this if the body is a megabyte
-    or more.
+    """Sends `100 Continue` to tell the client to send its body.
+
+    curl waits for this if the body is a megabyte or more.
     """
     await request.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
     # aiohttp treats any bytes written as the start of the response, so reset its counter.

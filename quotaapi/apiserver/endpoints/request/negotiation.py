@@ -21,8 +21,9 @@ _MAX_CLAUSES = 100
 
 
 class Shape(StrEnum):
-    """The form in which an object is returned. The object is either sent as it is, or converted to another
-    type, such as a Table.
+    """The form in which an object is returned.
+
+    The object is either sent as it is, or converted to another type, such as a Table.
     """
 
     OBJECT = ""
@@ -113,8 +114,9 @@ def _clause(text: str) -> Clause:
 
 
 def _media_type(media_range: str) -> str:
-    """Returns the media type to use for a range such as `application/*`. Returns "" if the server supports no
-    type in that range.
+    """Returns the media type to use for a range such as `application/*`.
+
+    The result is empty if the server supports no type in that range.
     """
     if media_range in ("*/*", "application/*", "*"):
         return JSON

@@ -1,5 +1,6 @@
-"""Decodes and validates query parameters as kube-apiserver does. This includes the options of mutating
-requests.
+"""Decodes and validates query parameters as kube-apiserver does.
+
+This includes the options of mutating requests.
 
 Clients rely on kube-apiserver's errors, so we use the same ones. An invalid number is a 400 with Go's
 message, and a value that isn't allowed is a 422 that names the field.
@@ -84,8 +85,10 @@ def parse_int(text: str) -> int:
 
 
 def resource_version(text: str) -> int | None:
-    """Parses a resourceVersion. Returns None for an empty string, which stands for the latest version. Raises
-    a 400 error if it isn't a number.
+    """Parses a resourceVersion.
+
+    Returns None for an empty string, which stands for the latest version. Raises a 400 error for any other text that
+    isn't a number.
     """
     if not text:
         return None

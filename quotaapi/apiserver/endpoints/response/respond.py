@@ -183,8 +183,7 @@ async def stream(exchange: Exchange, parts: AsyncIterator[Bytes], *, content_typ
 
 
 async def _recorded(audit: AuditContext, parts: AsyncIterator[Bytes], *, yaml: bool) -> AsyncIterator[Bytes]:
-    """Yields the chunks of a streamed response unchanged, and saves a copy of the response for
-    the audit event.
+    """Yields the chunks of a streamed response unchanged, and saves a copy for the audit event.
 
     If the response is too large, no copy is saved.
     """

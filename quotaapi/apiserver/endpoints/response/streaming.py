@@ -39,8 +39,9 @@ _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
 async def write(response: web.StreamResponse, parts: Sequence[Bytes]) -> None:
-    """Writes chunks to a prepared response. Small chunks are combined. A large chunk is sent without copying
-    all of it at once.
+    """Writes chunks to a prepared response.
+
+    Small chunks are combined. A large chunk is sent without copying all of it at once.
 
     Raises ConnectionError if the client has disconnected.
     """
@@ -82,8 +83,9 @@ async def gzipped_parts(parts: AsyncIterable[Bytes]) -> AsyncIterator[bytes]:
 
 
 async def chain(first: list[Bytes], rest: AsyncIterable[Bytes]) -> AsyncIterator[Bytes]:
-    """Yields the chunks in `first` and then the chunks in `rest`. It empties `first`, so that written chunks
-    are freed.
+    """Yields the chunks in `first` and then the chunks in `rest`.
+
+    It empties `first`, so that written chunks are freed.
     """
     while first:
         yield first.pop(0)

@@ -34,8 +34,9 @@ _LARGE_JSON_BYTES: Final = 256 * 1024
 
 
 class Stored(Protocol):
-    """An object as encoded JSON. It was either read from storage (`Record`) or returned by a
-    mutating request (`Written`).
+    """An object as encoded JSON.
+
+    It was either read from storage (`Record`) or returned by a mutating request (`Written`).
     """
 
     @property
@@ -74,8 +75,7 @@ def check_shape(representation: Representation, *, is_list: bool) -> None:
 
 
 def check_response(exchange: Exchange, representation: Representation, *, is_list: bool = False) -> None:
-    """Checks that the response to a mutating request can be produced, and raises a 406 or 400 error if it
-    can't.
+    """Raises a 406 or 400 error if the response to a mutating request can't be produced.
 
     Call this before anything is stored.
     """
@@ -99,9 +99,7 @@ def partial(obj: Object, version: str) -> Object:
 
 
 def _versioned(shaped: Object, version: str) -> Object:
-    """Sets the `apiVersion` of `shaped` to `meta.k8s.io/VERSION`, where VERSION is the one that the client
-    requested.
-    """
+    """Sets the `apiVersion` of `shaped` to the version of `meta.k8s.io` that the client requested."""
     shaped["apiVersion"] = f"meta.k8s.io/{version}"
     return shaped
 

@@ -52,8 +52,9 @@ def event_type(event: Event, predicate: Predicate | None) -> str:
 
 
 def visible_changes(events: Sequence[Event], predicate: Predicate | None) -> list[Change]:
-    """Returns an (event type, record) pair for each event that a watcher should receive. `predicate` is the
-    watcher's selector.
+    """Returns an (event type, record) pair for each event that a watcher should receive.
+
+    `predicate` is the watcher's selector.
     """
     return [(kind, _shown(event, kind)) for event in events if (kind := event_type(event, predicate))]
 

@@ -55,8 +55,9 @@ class OpenWatches:
     def __init__(
         self, random: Random, *, min_request_timeout_seconds: float = 1800.0, bookmark_seconds: float = 60.0
     ) -> None:
-        """Creates a tracker with no open watches. `random` is used to spread out the timeouts and bookmarks
-        of different watches.
+        """Creates a tracker with no open watches.
+
+        `random` is used to spread out the timeouts and bookmarks of different watches.
         """
         self._random = random
         self._min_request_timeout_seconds = min_request_timeout_seconds
@@ -92,8 +93,9 @@ class OpenWatches:
             self.open -= 1
 
     def lifetime_seconds(self, requested: int) -> float:
-        """Returns how many seconds a watch should last. `requested` is the client's `timeoutSeconds`, or 0 if
-        it gave none.
+        """Returns how many seconds a watch should last.
+
+        `requested` is the client's `timeoutSeconds`, or 0 if it gave none.
         """
         return float(requested) or self._min_request_timeout_seconds * (1 + self._random.random())
 

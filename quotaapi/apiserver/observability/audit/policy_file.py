@@ -46,8 +46,9 @@ _POLICY: Final = Schema(
 
 
 def read_policy(path: Path) -> Sequence[Rule]:
-    """Reads a policy file and returns its rules. Raises ConfigFileError if it is invalid, or OSError if it is
-    unreadable.
+    """Reads a policy file and returns its rules.
+
+    Raises ConfigFileError if the file is invalid, or OSError if it is unreadable.
     """
     policy = read_config_file(path, "Policy", ("audit.k8s.io/v1",), _POLICY)
     if faults := [str(fault) for fault in _conflicts(policy["rules"])]:

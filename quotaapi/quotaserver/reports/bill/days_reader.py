@@ -67,8 +67,9 @@ DaysOfDate = tuple[date, dict[str, Day]]
 
 
 class DaysReader:
-    """Reads the spending for one bill from the ledgers and the history. Its methods raise Unavailable and
-    StorageError.
+    """Reads the spending for one bill from the ledgers and the history.
+
+    Its methods raise Unavailable and StorageError.
     """
 
     def __init__(self, sources: ReportSources, query: BillQuery) -> None:

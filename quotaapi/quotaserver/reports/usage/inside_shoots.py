@@ -1,5 +1,6 @@
-"""Finds the resource requests of pods that run inside Shoots, so that a report doesn't count the
-same hardware twice.
+"""Finds the resource requests of pods that run inside Shoots.
+
+A report needs them to avoid counting the same hardware twice.
 
 A Shoot's meter counts its pods in the namespace that contains the Shoot. The namespace's usage then
 includes both the CPUs of the cluster's machines (`cpu`), and the CPUs that the pods request on those machines
