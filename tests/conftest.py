@@ -4,21 +4,28 @@ import asyncio
 import gc
 import inspect
 import os
+import sys
 from asyncio.sslproto import SSLProtocolState
 from collections.abc import AsyncIterator, Generator, Iterator
 
-import hypothesis
 import pytest
-import pytest_asyncio
 
 # Makes failed assertions in helpers show their values. It only affects modules that are imported afterwards.
-# ruff: noqa: E402
 pytest.register_assert_rewrite("tests.helpers")
 
-from tests.helpers import background
-from tests.helpers.monitoring.metrics import Counted
-from tests.helpers.server.python_process import python
-from tests.helpers.waiting import idle
+try:
+    import hypothesis
+    import pytest_asyncio
+
+    from tests.helpers import background
+    from tests.helpers.monitoring.metrics import Counted
+    from tests.helpers.server.python_process import python
+    from tests.helpers.waiting import idle
+except ModuleNotFoundError as error:
+    sys.exit(
+        f"The tests need the module {error.name}, which {sys.executable} doesn't have.\n"
+        "Run hack/setup to install the test tools, and then .venv/bin/pytest. Or run hack/test, which does both."
+    )
 
 # Hypothesis deadlines are disabled because they fail on slow machines. pytest-timeout limits each test
 # instead. CI always uses the same examples, so a new failure there is caused by the change under test.

@@ -2,6 +2,8 @@
 
 import configparser
 import importlib
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -41,3 +43,12 @@ def test_every_dependency_has_a_lower_and_an_upper_bound() -> None:
 
     assert requirements()
     assert unbounded == []
+
+
+def test_pytest_without_the_test_tools_says_how_to_install_them() -> None:
+    program = "import sys, pytest; sys.modules['pytest_asyncio'] = None; pytest.main(['--disable-plugin-autoload'])"
+
+    result = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True, timeout=60)
+
+    assert result.returncode == 1
+    assert "Run hack/setup" in result.stderr
