@@ -146,8 +146,7 @@ def is_terminating(obj: Object | None) -> bool:
 
 
 def admission_request(attributes: Attributes) -> Object:
-    """Describes the operation as an AdmissionRequest of `admission.k8s.io/v1`, for webhooks and CEL
-    expressions.
+    """Describes the operation as an AdmissionRequest of `admission.k8s.io/v1`, for webhooks and CEL expressions.
 
     The fields `uid`, `object` and `oldObject` are left out. Each kind has only one version, so `requestKind`
     and `requestResource` always equal `kind` and `resource`.

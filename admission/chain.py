@@ -60,8 +60,9 @@ class Chain:
     _steps: dict[tuple[str, str, str], "_Step"] = field(default_factory=dict, init=False, repr=False)
 
     async def mutate(self, attributes: Attributes) -> None:
-        """Runs the mutating plugins, which change `attributes.obj` in place. Raises StatusError if one
-        refuses the request.
+        """Runs the mutating plugins, which change `attributes.obj` in place.
+
+        Raises StatusError if one of them refuses the request.
         """
         step = self._steps.get(("admit", attributes.resource.plural, attributes.operation))
         if step is None:

@@ -22,8 +22,9 @@ class MutatingPlugin(Protocol):
 
 
 class DeletePlugin(Protocol):
-    """A mutating plugin that is also called for deletes. A delete has no object to change, but the plugin can
-    refuse it.
+    """A mutating plugin that is also called for deletes.
+
+    A delete has no object to change, but the plugin can refuse it.
     """
 
     async def admit(self, attributes: Attributes) -> None: ...
@@ -42,8 +43,9 @@ class ValidatingPlugin(Protocol):
 
 @runtime_checkable
 class ScopedPlugin(Protocol):
-    """A plugin that only applies to some resources or operations. For other requests, it is neither called
-    nor timed.
+    """A plugin that only applies to some resources or operations.
+
+    For other requests, it is neither called nor timed.
     """
 
     def handles(self, resource: Resource, operation: str, /) -> bool:
@@ -110,8 +112,9 @@ class FinalAdmission(Protocol):
     """The last step of admission, which also commits the write. `admission.quota.evaluator` implements it."""
 
     async def admit(self, write: ObjectWrite) -> Committed | None:
-        """Decides whether to admit a request. If so, it stores the object and all related changes in one
-        transaction.
+        """Decides whether to admit a request.
+
+        If the request is admitted, the object and all related changes are stored in one transaction.
 
         The caller must have locked the object, and must have handled metadata, defaults, the schema and the
         plugins. Returns None for a dry run that would succeed. This method must not be cancelled, so callers

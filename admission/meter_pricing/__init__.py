@@ -1,5 +1,6 @@
-"""Computes the cost of a metered object. The server uses this code to validate Meters, and the meter uses it
-to price objects.
+"""Computes the cost of a metered object.
+
+The server uses this code to validate Meters, and the meter uses it to price objects.
 
     program          compiles a Meter's references, variables and charges
     charges          evaluates one charge, and checks its names and amounts

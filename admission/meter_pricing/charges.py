@@ -70,8 +70,9 @@ class Charge:
 
 
 def name_problem(name: Any) -> str:
-    """Checks whether a Meter may charge a metric with this name. Returns an error message, or an empty string
-    if it may.
+    """Checks whether a Meter may charge a metric with this name.
+
+    Returns an empty string if it may, and otherwise an error message.
     """
     if type(name) is not str or canonical_metric(name) is None:
         hint = metric_hint(name) if type(name) is str else ""

@@ -32,8 +32,9 @@ def _with_hint(error: EvaluationError) -> str:
 
 
 class Unpriceable(Exception):
-    """Raised when an object's cost cannot be computed. The message explains why, and is meant for the
-    object's author.
+    """Raised when an object's cost cannot be computed.
+
+    The message explains why, and is meant for the object's author.
 
     If one of the Meter's expressions failed, `field` is its path and `expression` is its text. Otherwise both
     are empty. `read` identifies the other objects that the expressions looked up through the Meter's

@@ -1,5 +1,4 @@
-"""Adds up the resource requests and limits of a pod, in the same way as core ResourceQuota in Kubernetes
-1.34.
+"""Adds up the resource requests and limits of a pod, as core ResourceQuota does in Kubernetes 1.34.
 
 It follows kubernetes `pkg/quota/v1/evaluator/core/pods.go` and component-helpers `resource/helpers.go`. The
 only addition is that GPU slices also count as GPUs.

@@ -34,8 +34,7 @@ from apis.meta.values import Object
 
 
 class PriceChange:
-    """Compares the hourly cost of a Meter's running objects at its current prices and at the proposed
-    `prices`.
+    """Compares the hourly cost of a Meter's running objects at its current prices and at the proposed `prices`.
 
     Call `add` for each claim, and then read the totals from `before` and `after`, in nanos (10^-9). The
     proposed prices must be valid.

@@ -27,8 +27,9 @@ def device_requests(claim: Object) -> list[list[Usage]]:
 
 
 def requested_devices(claim: Object) -> Usage:
-    """Returns the maximum number of devices that can be allocated to a ResourceClaim. The result has one
-    metric for each device class.
+    """Returns the maximum number of devices that can be allocated to a ResourceClaim.
+
+    The result has one metric for each device class.
     """
     total = Sums[Nanos]()
     for alternatives in device_requests(claim):

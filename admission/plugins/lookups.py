@@ -32,15 +32,17 @@ class AllClaims(Protocol):
 
 class AllProfiles(Protocol):
     async def profiles(self, *, newest: bool) -> Sequence[Record]:
-        """Returns all CloudProfiles, in any order. If `newest` is set, they are read from etcd rather than
-        from the cache.
+        """Returns all CloudProfiles, in any order.
+
+        If `newest` is set, they are read from etcd rather than from the cache.
         """
 
 
 class Shoots(Protocol):
     async def stored_prices(self, namespace: str, name: str) -> Mapping[str, Any] | None:
-        """Returns the price list that is stored with a shoot (`Header.prices`). The shoot was admitted at
-        these prices.
+        """Returns the price list that is stored with a shoot (`Header.prices`).
+
+        The shoot was admitted at these prices.
         """
 
 
@@ -51,8 +53,7 @@ class LimitRanges(Protocol):
 
 class Lifetimes(Protocol):
     async def lifetimes_of(self, namespace: str, kind: str, name: str) -> Sequence[QuotaLifetime]:
-        """Returns how long a shoot is allowed to exist in this namespace, according to each quota of its
-        secret binding.
+        """Returns how long each quota of a secret binding allows a shoot to exist in this namespace.
 
         `kind` and `name` identify the binding. The lifetimes are in the same order as its quotas. The result
         is empty if there is no such binding, in which case other checks refuse the request.
@@ -91,8 +92,9 @@ class QuotaTree(Protocol):
         """Returns the quotas whose `spec.parentRef` refers to this namespace and name. The result may be stale."""
 
     def share(self, quota: QuotaView) -> Share:
-        """Returns a quota together with its approved increases and the namespaces that it selects. These may
-        be stale.
+        """Returns a quota together with its approved increases and the namespaces that it selects.
+
+        These may be stale.
         """
 
     async def if_not_ready(self, quota: QuotaView) -> Object | None:
@@ -145,8 +147,9 @@ class LimitedUsage:
 
 class CurrentUsage(Protocol):
     async def under(self, obj: Object, old: Object | None) -> Sequence[LimitedUsage]:
-        """Predicts the usage of the Quota `obj` after it has been stored. `old` is its previous version, if
-        any.
+        """Predicts the usage of the Quota `obj` after it has been stored.
+
+        `old` is its previous version, if any.
 
         The result may be stale or incomplete.
         """

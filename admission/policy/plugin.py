@@ -39,8 +39,9 @@ class _CompiledPolicy:
 
 
 class ValidatingAdmissionPolicy:
-    """The admission plugin that enforces policies. It refuses all requests until the policies and bindings
-    are loaded.
+    """The admission plugin that enforces policies.
+
+    It refuses all requests until the policies and bindings are loaded.
     """
 
     def __init__(self, group: str, source: ConfigurationSource, namespaces: Namespaces, runtime: Runtime) -> None:

@@ -84,8 +84,9 @@ class PolicyValidator:
     async def validate(
         self, attributes: Attributes, params: Object | None, namespace: Object | None
     ) -> tuple[list[FailedCheck], dict[str, str]]:
-        """Evaluates the policy, and returns the failed checks and the audit annotations. The failurePolicy
-        isn't applied here.
+        """Evaluates the policy, and returns the failed checks and the audit annotations.
+
+        The failurePolicy isn't applied here.
         """
         if self._conditions is not None:
             started = time.monotonic()

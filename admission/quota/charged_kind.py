@@ -73,8 +73,9 @@ class ChargedKind(Protocol):
     binding_field: str
 
     def bindings(self, obj: Object, /) -> tuple[str, ...]:
-        """Returns the storage keys of the object's bindings, such as a SecretBinding. The object is charged
-        to their quotas.
+        """Returns the storage keys of the object's bindings, such as a SecretBinding.
+
+        The object is charged to their quotas.
 
         The bindings are in the object's namespace, have no quota in common, and never change. Raises
         LookupError if the object has an unknown format, because charges must not be guessed.
@@ -90,8 +91,9 @@ class ChargedKind(Protocol):
         """
 
     def cost(self, attributes: Attributes, obj: Object, stored: Header, read: Read, /) -> Cost:
-        """Returns the cost of `obj`. `stored` is its header before this request. Raises StatusError if it
-        can't be priced.
+        """Returns the cost of `obj`.
+
+        `stored` is its header before this request. Raises StatusError if the object can't be priced.
         """
 
     def prolonged(self, attributes: Attributes, obj: Object, charge: Usage, /) -> Usage:

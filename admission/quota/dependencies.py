@@ -45,8 +45,7 @@ class NamespaceResolver(Protocol):
     """
 
     async def for_write(self, namespace: str, *, creates: bool, again: bool) -> Resolution | None:
-        """Looks up the quotas that select a namespace, so that a request can store them in the namespace's
-        ledger.
+        """Looks up the quotas that select a namespace, so that a request can store them in its ledger.
 
         Returns None if the ledger's existing list of quotas can be used. A lookup is needed in three cases:
 

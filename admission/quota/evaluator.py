@@ -1,5 +1,6 @@
-"""Admits API requests against quotas in batches. A decision and the write that it allows are
-one etcd transaction.
+"""Admits API requests against quotas in batches.
+
+A decision and the write that it allows are one etcd transaction.
 
 Each request becomes a *waiter*, which consists of the requested change and a future for its outcome. The
 caller holds the lock on the object being written. The batch locks the other records that the
@@ -88,8 +89,9 @@ def _stored_bytes(waiter: Waiter, committed: Committed) -> int:
 
 
 class QuotaEvaluator:
-    """Checks API requests against quotas and commits them. It implements
-    `admission.interface.FinalAdmission`.
+    """Checks API requests against quotas and commits them.
+
+    It implements `admission.interface.FinalAdmission`.
 
     Batches are only processed while the `run` method is running.
     """
@@ -208,8 +210,10 @@ class QuotaEvaluator:
         )
 
     async def _resolved(self, waiter: Waiter, subject: ChargePath | QuotaMove | None) -> Committed | None:
-        """Admits or refuses a request. If necessary, it first looks up the quotas that select the request's
-        namespace, or the tree in which a quota moves.
+        """Admits or refuses a request.
+
+        If necessary, it first looks up the quotas that select the request's namespace, or the tree in which a quota
+        moves.
         """
         if subject is None:
             return await self._decided(waiter)

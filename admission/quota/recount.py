@@ -88,8 +88,9 @@ class Recount:
         self._namespace_ledgers: dict[str, Record] = {}
 
     def add(self, records: Iterable[Record]) -> None:
-        """Includes records in the recount. Raises InconsistentRecord if a ledger or a charged object has an
-        unknown kind.
+        """Includes records in the recount.
+
+        Raises InconsistentRecord if a ledger or a charged object has an unknown kind.
         """
         for record in records:
             if record.key.startswith(LEDGERS):

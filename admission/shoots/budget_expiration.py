@@ -30,8 +30,9 @@ def annotations_of(shoot: Object) -> Annotations:
 
 
 def deadlines_of(annotations: Annotations) -> Deadlines:
-    """Parses a shoot's budget deadlines from its annotation, which has the form `namespace/name=time,…`.
-    Invalid entries are skipped.
+    """Parses a shoot's budget deadlines from its annotation.
+
+    The annotation has the form `namespace/name=time,…`. Invalid entries are skipped.
     """
     found = {}
     for entry in annotations.get(SPENT_BUDGETS, "").split(","):

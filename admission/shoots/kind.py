@@ -190,8 +190,9 @@ def repriced_header(record: Record, shoot: Object, profile: Record | None) -> He
 
 
 class Repricing:
-    """A change that updates a stored shoot's charge to its profile's current prices, without modifying the
-    object.
+    """A change that updates a stored shoot's charge to its profile's current prices.
+
+    It doesn't modify the object.
 
     Limits are not checked, because the operator sets the prices and the shoot already exists. Its quotas may
     then be over their limits, which blocks new usage until enough has been released.

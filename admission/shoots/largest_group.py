@@ -57,8 +57,7 @@ def search(
 
 @valueclass
 class ReviewedShoot:
-    """A shoot in a QuotaReview, together with all the state that is needed to decide whether it
-    would be admitted.
+    """A shoot in a QuotaReview, with all the state that is needed to decide whether it would be admitted.
 
     `allowed` is true if the shoot would be admitted as it is. `bounds` checks the namespace's
     ShootLimitRanges, and is None if there are none. `follows` contains the indexes of the worker groups that

@@ -19,8 +19,9 @@ from apis.meta.values import Object
 
 
 class LifetimeChange(ExpirationChange):
-    """A change that moves a stored shoot's expiration to an earlier time, if the shoot would outlive the
-    lifetime that a quota now allows.
+    """A change that moves a stored shoot's expiration to an earlier time.
+
+    It applies if the shoot would outlive the lifetime that a quota now allows.
 
     The transaction fails if the quota, its approved extensions or the shoot's secret binding change in the
     meantime. So an outdated lifetime is never applied.

@@ -45,8 +45,7 @@ class Reviewed:
 
 
 class ShootReviewer:
-    """Decides whether quotas would admit a request, in the same way as `QuotaEvaluator`, but without storing
-    anything.
+    """Decides whether quotas would admit a request, as `QuotaEvaluator` does, but stores nothing.
 
     It reads all records at one etcd revision, so it neither takes locks nor waits for other requests.
     """

@@ -214,8 +214,7 @@ def workloads_key(day: date, namespace: str = "") -> str:
 
 
 def count_marker_key(resource: str, namespace: str) -> str:
-    """Returns the key of a marker record, which keeps concurrent creates from exceeding a limit
-    on object counts.
+    """Returns the key of the marker record that keeps concurrent creates from exceeding a limit on object counts.
 
     A core ResourceQuota can limit how many objects of `resource` a namespace has. In that case, every
     transaction that creates such an object also writes the marker. If two of them run concurrently, they

@@ -141,8 +141,9 @@ def precondition_failed(resource: Resource, name: str, *, field: str, wanted: st
 
 
 def invalid(kind: str, group: str, name: str, errors: Sequence[FieldError]) -> StatusError:
-    """Returns a 422 error with one cause per field error, up to MAX_CAUSES. The message omits duplicate
-    errors.
+    """Returns a 422 error with one cause per field error, up to MAX_CAUSES.
+
+    The message omits duplicate errors.
 
     As in kube-apiserver, `kind` isn't always the object's kind. For an update without a resourceVersion, it
     is the plural resource name. For invalid query parameters, it is a `meta.k8s.io` kind such as
@@ -167,8 +168,9 @@ def invalid(kind: str, group: str, name: str, errors: Sequence[FieldError]) -> S
 
 
 def unprocessable(why: str) -> StatusError:
-    """Returns a 422 error for a well-formed patch that can't be applied. Unlike in kube-apiserver, the
-    message gives the reason.
+    """Returns a 422 error for a well-formed patch that can't be applied.
+
+    Unlike in kube-apiserver, the message gives the reason.
     """
     return StatusError(422, "Invalid", why, details={})
 
@@ -291,7 +293,9 @@ def service_unavailable(message: str, seconds: int = 1) -> StatusError:
 
 
 def insufficient_storage(message: str) -> StatusError:
-    """Returns a 507 error, for use when etcd is full. (kube-apiserver returns a 500 in this case.)
+    """Returns a 507 error, for use when etcd is full.
+
+    kube-apiserver returns a 500 in this case.
 
     The error deliberately omits retryAfterSeconds. With it, client-go would retry ten times before showing
     the message.

@@ -30,8 +30,9 @@ class ErrorType(StrEnum):
 
 @valueclass
 class FieldError:
-    """A validation error for one field. `field` is its path, such as `spec.metrics[cpu]` or
-    `spec.limits[0].type`.
+    """A validation error for one field.
+
+    `field` is its path, such as `spec.metrics[cpu]` or `spec.limits[0].type`.
 
     `message` is the text without the path, worded as in apimachinery: `Invalid value: "x": must be ...`,
     `Required value`, or `Unsupported value: "x": supported values: ...`. Create errors with the functions in

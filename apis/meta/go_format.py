@@ -1,5 +1,4 @@
-"""Formats JSON values and parses scalars in the same way as Go, so that error messages match
-kube-apiserver's.
+"""Formats JSON values and parses scalars as Go does, so that error messages match kube-apiserver's.
 
 A value from a client can be megabytes long, so messages include only its beginning.
 """

@@ -122,8 +122,7 @@ class ChildQuotas:
             )
 
     async def _check_grant(self, attributes: Attributes, request: Object) -> None:
-        """Warns if approving `request` would make a parent's child quotas add up to more than its
-        limit or budget.
+        """Warns if approving `request` would make child quotas add up to more than their parent's limit or budget.
 
         If the children already add up to more, there is only a warning if the approval makes
         the excess larger.
@@ -148,8 +147,9 @@ class ChildQuotas:
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
     async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns the data that is needed to add up child quotas: a quota, its approved increases
-        and its namespaces.
+        """Returns the data that is needed to add up child quotas.
+
+        It consists of a quota, its approved increases and its namespaces.
 
         The namespaces normally come from stored records. But it takes a moment to update those records after
         a selector has changed, and tools often apply several children at once. So while a selector is new,

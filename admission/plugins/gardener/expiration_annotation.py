@@ -29,8 +29,7 @@ from apis.meta.values import Object
 
 
 class ExpirationAnnotation:
-    """Sets and checks a shoot's expiration annotation, according to the rules in
-    `admission.shoots.lifetimes`.
+    """Sets and checks a shoot's expiration annotation, by the rules in `admission.shoots.lifetimes`.
 
     A quota limits how late project members may set the expiration. A later expiration is only accepted from a
     user who may `update` that quota.

@@ -24,8 +24,9 @@ MAX_WARNINGS = 10
 
 
 class LimitRanger:
-    """Applies ShootLimitRanges to shoots. `admit` fills in their defaults, and `validate` enforces their
-    limits.
+    """Applies ShootLimitRanges to shoots.
+
+    `admit` fills in their defaults, and `validate` enforces their limits.
 
     An update is always allowed if it leaves the shoot's machines and volumes unchanged. A shoot that is being
     deleted gets no defaults, but the limits still apply.
@@ -127,8 +128,7 @@ def _ranges(names: list[str]) -> str:
 
 
 def _defaults(attributes: Attributes, found: Mapping[str, LimitViolation], obj: Object) -> Mapping[str, str]:
-    """Returns the fields that were filled in with defaults and might have caused the refusal,
-    for the error message.
+    """Returns the defaulted fields that might have caused the refusal, for use in the error message.
 
     The result maps each field path to the ShootLimitRange that supplied the default. It only covers the
     worker pools that violate a limit. If the shoot as a whole violates a limit, it covers all pools.

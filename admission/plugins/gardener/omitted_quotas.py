@@ -26,8 +26,9 @@ from apis.meta.resource import Resource
 
 
 def is_total(quota: QuotaView) -> bool:
-    """Returns whether a quota is meant to cover a whole cloud account: it has `scope: secret`, and isn't
-    being deleted.
+    """Returns whether a quota is meant to cover a whole cloud account.
+
+    That is the case if it has `scope: secret` and isn't being deleted.
     """
     return quota.scope is Scope.SECRET and not quota.terminating
 

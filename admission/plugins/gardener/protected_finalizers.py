@@ -1,5 +1,6 @@
-"""Prevents users from removing the finalizers of *provisioners*, the controllers that run the
-clusters of Shoots.
+"""Prevents users from removing the finalizers of provisioners.
+
+A *provisioner* is a controller that runs the clusters of Shoots.
 
 Without its finalizer, a deleted Shoot would disappear before a provisioner had seen the deletion. It would no
 longer count against its quotas, but its machines would keep running.

@@ -22,8 +22,9 @@ from apis.meta.values import Object
 
 
 class MeterExpressions:
-    """Checks that the expressions in a new or changed Meter compile. This is part of validation, so it cannot
-    be disabled.
+    """Checks that the expressions in a new or changed Meter compile.
+
+    This is part of validation, so it cannot be disabled.
     """
 
     def __init__(self, clusters: MeteredClusters) -> None:

@@ -129,8 +129,7 @@ def _advice(quota: Object, metering: Metering) -> Iterator[str]:
 
 
 def _for_pods(metric: str, metrics: Sequence[str]) -> str:
-    """Returns advice for an author who probably meant `metric` to limit pods, or an empty string if
-    there is none.
+    """Returns advice for an author who probably meant `metric` to limit pods, and otherwise an empty string.
 
     For example, the metric `cpu` doesn't count pods, so the advice is "use requests.cpu". `metrics` are all
     metrics of the quota.

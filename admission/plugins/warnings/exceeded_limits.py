@@ -1,5 +1,4 @@
-"""Warns the author of a quota about limits that are already exceeded, and about budgets that
-are already spent.
+"""Warns the author of a quota about limits that are already exceeded and budgets that are already spent.
 
 Only a change that makes the quota stricter gets a warning: a new or lower amount, a different budget period,
 a selector that reaches more namespaces, a switch from `Warn` to `Deny`, or a switch to `whenSpent: Evict`.
@@ -61,7 +60,8 @@ class _Finding(NamedTuple):
 
 class ExceededLimitWarnings:
     """Warns about limits that are already exceeded and budgets that are already spent.
-    It never refuses a request.
+
+    This plugin never refuses a request.
 
     It must run after the `NamespaceSelectors` plugin. That plugin refuses users who may not set a selector. A
     refused request still returns the warnings that were added so far. If this plugin ran first, its warnings

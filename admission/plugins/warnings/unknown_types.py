@@ -1,5 +1,4 @@
-"""Warns about machine types, volume types and prices that no CloudProfile defines, and explains the
-consequences.
+"""Warns about machine types, volume types and prices that no CloudProfile defines, and explains the consequences.
 
 These are not errors, because a quota may be created before the profile, and a profile may be deleted.
 """
@@ -49,8 +48,9 @@ class NamedType:
 
 
 class UnknownTypeWarnings:
-    """Warns if a request adds a machine type, volume type or similar name that no CloudProfile defines. It
-    never refuses a request.
+    """Warns if a request adds a machine type, volume type or similar name that no CloudProfile defines.
+
+    It never refuses a request.
     """
 
     def __init__(self, profiles: AllProfiles) -> None:

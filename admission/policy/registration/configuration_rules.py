@@ -17,8 +17,9 @@ from apis.meta.values import Object
 
 
 def configuration_errors(obj: Object) -> Iterator[FieldError]:
-    """Yields the errors that would make kube-apiserver refuse the object. CEL expressions aren't compiled or
-    checked.
+    """Yields the errors that would make kube-apiserver refuse the object.
+
+    CEL expressions aren't compiled or checked.
     """
     for path, match in _matchers(obj):
         for field in ("namespaceSelector", "objectSelector"):

@@ -73,8 +73,9 @@ class ConfigurationSource(Protocol):
 
 class Namespaces(Protocol):
     async def namespace(self, name: str) -> Object | None:
-        """Returns the Namespace, or None if it doesn't exist. Only `metadata` and `status.phase` are
-        guaranteed to be set.
+        """Returns the Namespace, or None if it doesn't exist.
+
+        Only `metadata` and `status.phase` are guaranteed to be set.
 
         On a stand-alone server, a namespace that isn't defined in the manifest folder has only the label
         `kubernetes.io/metadata.name`. Raises StatusError if the cluster doesn't respond.

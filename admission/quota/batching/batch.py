@@ -95,8 +95,9 @@ class BatchProcessor:
         self._commit_seconds = 0.005
 
     async def decide(self, batch: Batch) -> None:
-        """Admits or refuses each request in the batch. Requests that must be requeued are moved to
-        `batch.again`.
+        """Admits or refuses each request in the batch.
+
+        Requests that must be requeued are moved to `batch.again`.
 
         If this method raises an error, the error applies to all requests that have no outcome yet.
         """

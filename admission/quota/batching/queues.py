@@ -101,8 +101,9 @@ class LedgerQueues:
         self._queues[queue].append(waiter)
 
     def leave(self, waiter: Waiter) -> bool:
-        """Removes a request from its queue. Returns False if it isn't queued, because it is in a batch or
-        already decided.
+        """Removes a request from its queue.
+
+        Returns False if it isn't queued, because it is in a batch or already decided.
         """
         if not waiter.is_queued:
             return False
@@ -164,8 +165,9 @@ class LedgerQueues:
         return found
 
     def oldest(self, queues: Iterable[LedgerSet], last_batch: int) -> list[Waiter]:
-        """Chooses the requests for the next batch. It takes the first ones that fit into one transaction,
-        and at least one.
+        """Chooses the requests for the next batch.
+
+        It takes the first ones that fit into one transaction, and at least one.
 
         It also keeps batches similar in size. `last_batch` is the size of the previous batch, and the new
         batch is at most `(queued requests + last_batch) / 2`.

@@ -1,5 +1,6 @@
-"""Decides which waiters share a batch, and when each batch runs. A *waiter* is a request that is
-waiting for admission.
+"""Decides which waiters share a batch, and when each batch runs.
+
+A *waiter* is a request that is waiting for admission.
 
 **Queues.** A *charged request* is one that changes the usage of a Shoot or a claim. Such requests share a queue if
 they write the same ledgers. The scheduler takes the queue of the oldest waiter, and all queues that share a ledger
@@ -245,8 +246,9 @@ class BatchScheduler:
             del self._starving[first.sequence]
 
     async def _lock_rest(self, first: Waiter, required_keys: RequiredKeys, held: frozenset[str]) -> Batch | None:
-        """Waits until the rest of a request's keys can be locked, and returns its batch. `held` are the keys
-        that are already locked.
+        """Waits until the rest of a request's keys can be locked, and returns its batch.
+
+        `held` are the keys that are already locked.
 
         Returns None if the request is no longer queued, or now needs different keys.
         """
@@ -261,8 +263,9 @@ class BatchScheduler:
         return None
 
     def _try(self, waiters: list[Waiter], held: frozenset[str] = frozenset()) -> Batch | None:
-        """Tries to lock all keys that `waiters` need. On success, it takes the waiters out of the queues and
-        returns them as a batch.
+        """Tries to lock all keys that `waiters` need.
+
+        On success, it takes the waiters out of the queues and returns them as a batch.
 
         Returns None if someone else has locked one of the keys. The caller has already locked the keys in
         `held`.

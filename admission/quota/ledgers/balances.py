@@ -152,8 +152,7 @@ class Balances:
         return self._ledger(NamespaceSpendingLedger, key, self._spare_spending(key), None, self.now_millis)
 
     def _spare_spending(self, usage_key: str) -> Record | None:
-        """Returns the record that keeps the spending of a removed QuotaUsage, or None if there is
-        no such record.
+        """Returns the record that keeps the spending of a removed QuotaUsage, or None if there is none.
 
         It first looks for an *idle* record, which is in the watch cache. If there is none, it looks for a
         *retired* record, which is only in etcd. The batch only reads a retired record if one of its changes

@@ -30,8 +30,9 @@ class Ledger(ABC):
     """
 
     def __init__(self, key: str, record: Record | None, used: Usage | None = None) -> None:
-        """Initializes the ledger from its stored record. The usage is decoded from the record unless `used`
-        is given.
+        """Initializes the ledger from its stored record.
+
+        The usage is decoded from the record unless `used` is given.
         """
         self.key = key
         self.touched = False
@@ -70,8 +71,9 @@ class CountLedger(Ledger):
 
 
 class NamespaceLedger(CountLedger):
-    """The ledger of a namespace. It stores the namespace's total charges and daily spending, and lists the
-    quotas that select the namespace.
+    """The ledger of a namespace.
+
+    It stores the namespace's total charges and daily spending, and lists the quotas that select the namespace.
 
     `selection` lists those quotas, and is None until they have been looked up. `books` contains the daily
     spending. When the ledger is loaded, the spending up to `now_millis` (Unix milliseconds) is added to
@@ -94,8 +96,9 @@ class NamespaceLedger(CountLedger):
 
     @property
     def now_millis(self) -> int:
-        """The timestamp of this write in Unix milliseconds. It is never earlier than the ledger's previous
-        timestamp.
+        """The timestamp of this write in Unix milliseconds.
+
+        It is never earlier than the ledger's previous timestamp.
         """
         return self.books.at
 
@@ -113,8 +116,7 @@ class NamespaceLedger(CountLedger):
         return new if added == wanted else replace(new, items=encode_items(added))
 
     def trim_books(self, is_named: Callable[[str], bool]) -> None:
-        """Drops unused metrics from today's spending if there are too many, so that the stored
-        record stays small.
+        """Drops unused metrics from today's spending if there are too many, to keep the stored record small.
 
         Call it after `used` has changed. A name is never dropped if `is_named` returns true for it.
         """

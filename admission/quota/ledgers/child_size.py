@@ -45,8 +45,9 @@ def base_of(quota: Object) -> bytes | None:
 
 
 def check_child_size(quota: Object, old: Object | None) -> None:
-    """Raises a 413 error if a child quota is too large. An update is always allowed unless it makes the quota
-    larger.
+    """Raises a 413 error if a child quota is too large.
+
+    An update is always allowed unless it makes the quota larger.
     """
     size, status_size = _sizes(quota)
     old_size, old_status_size = (0, 0) if old is None else _sizes(old)

@@ -40,8 +40,9 @@ class QuotaAccount:
 
     @property
     def limited(self) -> QuotaLedger | UsageLedger:
-        """The ledger that the quota's limits and budget apply to: `total` if there is one,
-        and otherwise `usage`.
+        """The ledger that the quota's limits and budget apply to.
+
+        This is `total` if there is one, and otherwise `usage`.
 
         It also stores the grants, which are the extra amounts from approved QuotaRequests.
         """

@@ -153,8 +153,9 @@ class UsageLedger(NamespaceSpendingLedger):
 
 
 def is_left_behind(usage: Record, quota: QuotaView | None) -> bool:
-    """Returns whether a QuotaUsage was left behind by a deleted quota. Only a quota with a selector can leave
-    one behind.
+    """Returns whether a QuotaUsage was left behind by a deleted quota.
+
+    Only a quota with a selector can leave one behind.
 
     `quota` is the quota that now exists under the same name, or None.
     """

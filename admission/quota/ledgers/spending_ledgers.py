@@ -49,8 +49,9 @@ def idle_spending_keys(keys: Collection[str]) -> list[str]:
 
 
 def total_spending(header: Header, uid: str, now_millis: int) -> Spending:
-    """Returns the spending in a ledger's header. If there is none yet, returns zero spending that starts at
-    `now_millis`.
+    """Returns the spending in a ledger's header.
+
+    If there is none yet, it returns zero spending that starts at `now_millis`.
     """
     return spending_of(header) or Spending(uid, now_millis, now_millis, decode(header.charge))
 
@@ -65,8 +66,9 @@ def total_header(spending: Spending, quota: QuotaView, grants: Grants, base: str
 
 
 class SpendingLedger(Ledger):
-    """A ledger that tracks spending as well as usage. `uid` identifies the quota that the spending counts
-    against.
+    """A ledger that tracks spending as well as usage.
+
+    `uid` identifies the quota that the spending counts against.
 
     `now_millis` is the ledger's time in Unix milliseconds, and is never earlier than the stored time.
     Spending up to that time is computed from the stored usage, so a change to `used` only affects later

@@ -56,8 +56,9 @@ class OwningQuota(NamedTuple):
 
 @valueclass
 class Owners:
-    """The quotas and billing labels that a day's spending is attributed to. A parent quota is listed before
-    its children.
+    """The quotas and billing labels that a day's spending is attributed to.
+
+    A parent quota is listed before its children.
     """
 
     quotas: tuple[OwningQuota, ...] = ()
@@ -144,8 +145,9 @@ class Books:
         return not (self.today or self.ended)
 
     def advanced(self, now_millis: int) -> "Books":
-        """Returns the books with the spending up to `now_millis` added. If that time is not after `at`,
-        nothing changes.
+        """Returns the books with the spending up to `now_millis` added.
+
+        If that time is not after `at`, nothing changes.
         """
         if now_millis <= self.at:
             return self

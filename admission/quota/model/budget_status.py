@@ -50,8 +50,7 @@ def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Obje
 
 
 def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
-    """Returns the time at which a stored `status.budget` will become outdated. The time is
-    in Unix milliseconds.
+    """Returns the time at which a stored `status.budget` will become outdated, in Unix milliseconds.
 
     That is when the spending reaches the warning threshold or the full budget, or when the budget renews.
     Returns None if none of this will happen at the current rate. `ledger` is the header of the Quota or
@@ -71,8 +70,7 @@ def outdated_at(quota: QuotaView, ledger: Header) -> int | None:
 
 
 def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[str]:
-    """Returns the metrics whose budget is fully spent at `now_millis`, if that forces the quota's
-    Shoots to expire.
+    """Returns the metrics whose budget is fully spent at `now_millis`, if that makes the quota's Shoots expire.
 
     The result is empty unless the quota has `whenSpent: Expire`. `ledger` is the header that stores the
     spending. If its timestamp is too far in the future, the result is also empty. A replica with a wrong

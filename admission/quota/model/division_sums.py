@@ -54,8 +54,9 @@ class DivisionSum:
 
     @property
     def key(self) -> tuple[str, Period | None]:
-        """The canonical metric and the period. A child's amount only counts towards its parent's if both have
-        the same key.
+        """The canonical metric and the period.
+
+        A child's amount only counts towards its parent's if both have the same key.
         """
         return self.declared.metric, self.period
 

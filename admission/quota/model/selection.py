@@ -171,8 +171,7 @@ class Selection:
 
     @cached_property
     def shared(self) -> frozenset[str]:
-        """The storage keys of the quotas that are read, but not written, to charge an object in the
-        namespace.
+        """The storage keys of the quotas that are read, but not written, to charge an object in the namespace.
 
         The transaction fails if one of them has changed.
         """
@@ -267,8 +266,9 @@ class Selectors:
         )
 
     def changed_since(self, earlier: "Selectors") -> "SelectorChanges":
-        """Returns the changes since `earlier`: quotas that were created, deleted or moved, or whose selector
-        changed.
+        """Returns the changes since `earlier`.
+
+        They cover the quotas that were created, deleted or moved, or whose selector changed.
         """
         outdated = {quota.identity for quota, selector in earlier.quotas.items() if self.quotas.get(quota) != selector}
         new = [selector for quota, selector in self.quotas.items() if earlier.quotas.get(quota) != selector]

@@ -1,5 +1,6 @@
-"""Keeps running sums of spending, which are checked against budgets. *Spending* is running usage multiplied
-by time.
+"""Keeps running sums of spending, which are checked against budgets.
+
+*Spending* is running usage multiplied by time.
 
 The bill is kept by day, in `books.py`. It uses the same arithmetic, which is explained here.
 
@@ -105,8 +106,7 @@ def day_of(millis: int) -> date:
 
 @lru_cache(maxsize=256)
 def _bounds(period: Period, days_since_epoch: int) -> tuple[int, int] | None:
-    """Returns the start and end of the budget period that contains a day. Both times are in Unix
-    milliseconds.
+    """Returns the start and end of the budget period that contains a day, in Unix milliseconds.
 
     Returns None if the period never renews.
     """
@@ -158,8 +158,9 @@ class Spending:
         return rate_of(self.used)
 
     def advanced(self, now_millis: int) -> "Spending":
-        """Returns a copy with the spending up to `now_millis` added. If that time is not after `at`, nothing
-        changes.
+        """Returns a copy with the spending up to `now_millis` added.
+
+        If that time is not after `at`, nothing changes.
         """
         if now_millis <= self.at:
             return self
@@ -181,8 +182,9 @@ class Spending:
         return Spending(self.uid, self.since, now_millis, self.used, total, before, corrected)
 
     def _renewals_until(self, now_millis: int) -> dict[Period, int]:
-        """Returns the periods that have renewed between `at` and `now_millis`. Each comes with the time of
-        its latest renewal.
+        """Returns the periods that have renewed between `at` and `now_millis`.
+
+        Each comes with the time of its latest renewal.
         """
         bounds = {period: _bounds(period, now_millis // DAY) for period in Period}
         return {period: times[0] for period, times in bounds.items() if times and times[0] > self.at}
@@ -216,8 +218,9 @@ class Spending:
         return reached if reached < (self.renews_at(period) or _LAST_SECOND) else None
 
     def with_used(self, used: Usage) -> "Spending":
-        """Returns a copy with the usage set to `used`. This changes the rate of future spending, but not past
-        spending.
+        """Returns a copy with the usage set to `used`.
+
+        This changes the rate of future spending, but not past spending.
         """
         return Spending(self.uid, self.since, self.at, used, self.total, self.before, self.corrected)
 
@@ -255,8 +258,9 @@ class Spending:
         return self if uid == self.uid else Spending(uid, self.at, self.at, self.used)
 
     def trimmed(self, is_named: Callable[[str], bool]) -> "Spending":
-        """Drops unused metrics if there are too many, so that the stored record stays small.
-        Returns the result.
+        """Drops unused metrics if there are too many, and returns the result.
+
+        This keeps the stored record small.
 
         A metric is never dropped if it is built in, or if `is_named` returns true for it.
         """
@@ -267,8 +271,9 @@ class Spending:
         return replace(self, total=total, before=before)
 
     def encode(self) -> Object:
-        """Encodes the spending for `Header.spending`. Amounts are stored as strings, because they exceed 64
-        bits.
+        """Encodes the spending for `Header.spending`.
+
+        Amounts are stored as strings, because they exceed 64 bits.
 
         Metrics that have spent nothing yet are included, so that the record hardly grows as time passes.
         """

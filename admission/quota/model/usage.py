@@ -131,7 +131,8 @@ def left_of(limits: Iterable[QuotaLimit[Nanos]], used: Usage) -> Usage:
 
 
 def shown(limits: Iterable[QuotaLimit[Nanos]], used: Usage) -> dict[str, str]:
-    """Formats usage for `status.used`. It includes only the metrics in `limits`, under the names that the
-    quota uses.
+    """Formats usage for `status.used`.
+
+    The result includes only the metrics in `limits`, under the names that the quota uses.
     """
     return {limit.shown: text_of(used.get(limit.metric, ZERO), limit.format) for limit in limits}

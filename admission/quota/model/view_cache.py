@@ -60,8 +60,7 @@ class ViewCache:
         return found
 
     def charge_targets(self, record: Record, known: Mapping[str, Snapshot]) -> ChargeTargets | frozenset[str]:
-        """Returns the storage keys that are needed to charge an object to the quotas of the
-        binding in `record`.
+        """Returns the storage keys that are needed to charge an object to the quotas of the binding in `record`.
 
         `known` contains the records that have been read so far. If it lacks some of the binding's quotas, the
         result is the set of their keys instead. The caller must then read them and call again.

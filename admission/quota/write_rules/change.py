@@ -15,8 +15,9 @@ _RESERVED: Final = 1 / 16
 
 
 class Change(Protocol):
-    """A write that a client or a controller wants to make. It does no I/O, and may be evaluated more than
-    once.
+    """A write that a client or a controller wants to make.
+
+    It does no I/O, and may be evaluated more than once.
 
     If `goes_alone` is set, the change gets a transaction of its own. Otherwise it is batched with all changes
     that write any of the same ledgers. `size_bytes` is the size of the data that the change stores. Ledgers

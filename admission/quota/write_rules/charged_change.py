@@ -208,8 +208,9 @@ class ChargedChange(ObjectChange):
                 )
 
     def _blocked(self, balances: Balances, *, needs_quota: bool) -> str:
-        """Checks for problems that block the request regardless of limits, such as a binding that is being
-        deleted.
+        """Checks for problems that block the request regardless of limits.
+
+        One example is a binding that is being deleted.
 
         Returns the message for the refusal, or an empty string if there is no such problem.
         """

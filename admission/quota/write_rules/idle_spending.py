@@ -18,8 +18,9 @@ from apis.meta.storage.transaction import Snapshot
 
 
 class Disposal(Enum):
-    """The ways to handle the leftover spending of a removed QuotaUsage: keep it, move it out of the cache, or
-    delete it.
+    """The ways to handle the leftover spending of a removed QuotaUsage.
+
+    It can be kept, moved out of the cache, or deleted.
     """
 
     KEEP = auto()
@@ -48,15 +49,14 @@ def disposal_of(idle: Record, quota: QuotaView | None, selection: Selection | No
 
 
 def ledger_key_of(idle_key: str) -> str:
-    """Returns the storage key of a namespace's ledger, given the key of one of that namespace's idle spending
-    records.
-    """
+    """Returns the storage key of the ledger for the namespace that an idle spending record belongs to."""
     return namespace_ledger_key(account_of(idle_key).partition("/")[0])
 
 
 class IdleDisposal:
-    """A change that cleans up some of one namespace's idle records, which keep the spending of removed
-    QuotaUsages.
+    """A change that cleans up some of one namespace's idle records.
+
+    An idle record keeps the spending of a removed QuotaUsage.
 
     `records` pairs each record with the key of its quota, which is empty if the quota no longer exists. The
     change moves each record out of the watch cache or deletes it, as decided by `disposal_of`. It skips a

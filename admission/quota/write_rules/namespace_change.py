@@ -29,8 +29,9 @@ def resolution_keys(resolution: Resolution) -> RequiredKeys:
 
 
 def resolve(balances: Balances, resolution: Resolution) -> bool:
-    """Updates the list of quotas that select a namespace, and moves its usage from the old quotas to the new
-    ones.
+    """Updates the list of quotas that select a namespace.
+
+    It also moves the namespace's usage from the old quotas to the new ones.
 
     Returns False and changes nothing if the list or a selector has changed since `resolution` was computed.
     The update doesn't cause a transaction by itself. It is only stored if the batch writes something else

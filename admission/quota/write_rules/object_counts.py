@@ -1,5 +1,6 @@
-"""Enforces object counts: the `count/<plural>.<group>` limits of core ResourceQuotas,
-and the server's own maximum.
+"""Enforces limits on the number of objects.
+
+These are the `count/<plural>.<group>` limits of core ResourceQuotas, and the server's own maximum.
 
 No running count is stored. So deleting an object costs nothing extra. Creating one only costs extra if a
 count limit applies. In that case, a *marker* record is written together with the new object. Its revision
@@ -58,8 +59,7 @@ def whole_number(quantity: str) -> int:
 
 
 def hard_count(quota: Object, resource: Resource) -> str | None:
-    """Returns a ResourceQuota's `count/...` limit for a resource, as a quantity, or None if it has
-    no such limit.
+    """Returns a ResourceQuota's `count/...` limit for a resource as a quantity, or None if it has none.
 
     It also returns None for a ResourceQuota with scopes, such as `BestEffort`. No scope matches this server's
     resources, so such a ResourceQuota doesn't count them. kube-apiserver behaves the same way.
@@ -109,8 +109,9 @@ class CountLimits:
 
 
 class CountedCreate:
-    """Wraps a change that creates an object. The change is only admitted if the number of objects stays
-    within `limits`.
+    """Wraps a change that creates an object.
+
+    The change is only admitted if the number of objects stays within `limits`.
     """
 
     def __init__(self, create: ObjectChange, attributes: Attributes, limits: CountLimits) -> None:

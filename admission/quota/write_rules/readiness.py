@@ -53,8 +53,9 @@ _DETACHMENTS: Final = {
 
 
 def detached(reason: Detachment) -> Object:
-    """Returns the `Ready` condition for a child quota that selects nothing, for example because its parent is
-    missing.
+    """Returns the `Ready` condition for a child quota that selects nothing.
+
+    That happens, for example, if its parent is missing.
     """
     message = f"the quota selects nothing, because {_DETACHMENTS[reason]}"
     return {"status": "False", "reason": reason.value, "message": message}

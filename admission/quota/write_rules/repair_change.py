@@ -59,8 +59,9 @@ class LedgerDiscrepancy:
 
 
 class LedgerRepair:
-    """A change that sets a ledger to its recounted value, provided that the ledger hasn't been written since
-    it was read.
+    """A change that sets a ledger to its recounted value.
+
+    It only applies if the ledger hasn't been written since it was read.
     """
 
     goes_alone = True

@@ -164,8 +164,9 @@ def _provided(limit: int, request: int) -> str:
 
 
 def _decimal(numerator: int, denominator: int) -> str:
-    """Formats a ratio with up to six decimals. It rounds up, so a ratio just above the maximum doesn't look
-    equal to it.
+    """Formats a ratio with up to six decimals.
+
+    It rounds up, so a ratio just above the maximum doesn't look equal to it.
     """
     micros = -(-numerator * _MICROS // denominator)
     whole, fraction = divmod(micros, _MICROS)
@@ -196,8 +197,9 @@ class ShootBounds:
     stored_prices: Mapping[str, Any] | None
 
     def violations(self, shoot: Object, old: Object | None) -> Mapping[str, LimitViolation]:
-        """Returns the limits that a new or updated shoot violates. Raises TypesNotOffered if the shoot uses
-        an unavailable type.
+        """Returns the limits that a new or updated shoot violates.
+
+        Raises TypesNotOffered if the shoot uses an unavailable type.
         """
         usage = requests_and_limits(shoot, self.profile, self.stored_prices)
         if old is None:

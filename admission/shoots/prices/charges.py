@@ -49,8 +49,9 @@ class ShootCharge:
 
 @valueclass
 class ResourceUsage:
-    """Usage by metric in nanos (10^-9). `requests` is the usage at autoScalerMin machines, and `limits` at
-    autoScalerMax.
+    """Usage by metric, in nanos (10^-9).
+
+    `requests` is the usage at autoScalerMin machines, and `limits` is the usage at autoScalerMax.
     """
 
     requests: Mapping[str, Nanos]
@@ -69,8 +70,9 @@ class ShootUsage:
 def charge(
     shoot: Object, profile: Record | None, stored_prices: Mapping[str, Any] | None = None, *, as_admitted: bool = False
 ) -> ShootCharge:
-    """Computes the amounts that a shoot counts against quotas. Raises TypesNotOffered if it uses machine or
-    volume types that aren't available.
+    """Computes the amounts that a shoot counts against quotas.
+
+    Raises TypesNotOffered if it uses machine or volume types that aren't available.
 
     Prices normally come from `profile`, which is None if the CloudProfile has been deleted.
 

@@ -136,8 +136,7 @@ def forbidden_machine_types(shoot: Object, old: Object | None, allowed: Collecti
 
 
 def grown_types(shoot: Object, old: Object | None) -> set[TypeName]:
-    """Returns the machine types whose number of machines has increased, and the volume types
-    whose storage has.
+    """Returns the machine types that have gained machines, and the volume types that have gained storage.
 
     Each is a pair such as `("machineType", "m4.large")`. `old` is the previous version of the shoot, or None
     for a new shoot.

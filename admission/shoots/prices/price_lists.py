@@ -68,8 +68,9 @@ class VolumePrice:
 
 @dataclass(frozen=True, slots=True)
 class PriceList:
-    """The machine and volume types of one provider. Volume types are indexed by name in `volumes`, and by
-    class in `classes`.
+    """The machine and volume types of one provider.
+
+    Volume types are indexed by name in `volumes`, and by class in `classes`.
     """
 
     machines: Mapping[str, MachinePrice] = field(default_factory=dict)
@@ -137,8 +138,9 @@ def _list(provider: Mapping[str, Any] | None) -> PriceList:
 
 
 def _precedence(price: VolumePrice) -> tuple[bool, bool, int]:
-    """Returns a sort key for volume types. The last type of each class in this order sets the price
-    of the class.
+    """Returns a sort key for volume types.
+
+    The last type of each class in this order sets the price of the class.
 
     A shoot can name a volume class instead of a type, and that must never be cheaper. So a class costs as
     much as its most expensive usable type. If one of its usable types has no price, the class has none

@@ -155,8 +155,7 @@ def _as_admitted(listed: Price | None, kept: Price | None) -> Price | None:
 
 
 def _current(listed: Price | None, kept: Price | None) -> Price | None:
-    """Chooses between a type's price in the profile (`listed`) and its price as stored with the shoot
-    (`kept`).
+    """Chooses between a type's price in the profile (`listed`) and the one stored with the shoot (`kept`).
 
     The profile's price is used if there is one, and the stored price otherwise. Returns None if the shoot may
     not use the type. That is the case if the type is new to the shoot, and the profile omits it or marks it

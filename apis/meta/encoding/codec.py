@@ -104,8 +104,7 @@ def decode_quickly(data: bytes) -> Any:
 
 
 def decode_leniently(data: bytes) -> Any:
-    """Decodes JSON from kube-apiserver leniently, so that one unusual object doesn't make a
-    whole list unreadable.
+    """Decodes JSON from kube-apiserver leniently, so that one unusual object doesn't make a list unreadable.
 
     kube-apiserver accepts values that our usual decoder, orjson, rejects. This function replaces them:
 
@@ -189,8 +188,9 @@ def json_equal(one: Any, other: Any) -> bool:
 
 
 def encode_pretty(obj: Any) -> bytes:
-    """Encodes a value as indented JSON, for `?pretty=true`. If indenting would make it too large, it is left
-    compact.
+    """Encodes a value as indented JSON, for `?pretty=true`.
+
+    If indenting would make it too large, it is left compact.
     """
     try:
         _encode_bounded(obj, _ENCODABLE_DEPTH - _INDENTED_DEPTH)
@@ -212,8 +212,9 @@ def deep_copy(value: Any) -> Any:
 
 
 def encode_yaml(obj: Any) -> bytes:
-    """Encodes a value as block-style YAML. If indenting would make it too large, nested values use the
-    compact flow style.
+    """Encodes a value as block-style YAML.
+
+    If indenting would make it too large, nested values use the compact flow style.
     """
     text = serialise(obj, _INDENTED_DEPTH)
     return serialise(obj, 1) if _has_grown_too_much(text, obj) else text

@@ -1,5 +1,4 @@
-"""A minimal implementation of the Protocol Buffers wire format, and of the envelope that Kubernetes wraps it
-in.
+"""A minimal implementation of the Protocol Buffers wire format, and of Kubernetes' envelope around it.
 
 The server needs very little protobuf. Old versions of kubectl request OpenAPI v2 in this format, and new
 versions use it to send access reviews. Callers declare the fields of their own messages. The format is
@@ -53,8 +52,7 @@ def _varint(value: int) -> bytes:
 
 
 def decode_object(data: bytes, declared: Fields) -> dict[str, Any]:
-    """Decodes a protobuf-encoded Kubernetes object, and returns its `apiVersion`,
-    `kind` and the `declared` fields.
+    """Decodes a Kubernetes object from protobuf, and returns its `apiVersion`, `kind` and `declared` fields.
 
     The data starts with four magic bytes, followed by a `runtime.Unknown` message. That message has the type
     in field 1 and the object in field 2. Raises ValueError.

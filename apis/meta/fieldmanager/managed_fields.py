@@ -120,8 +120,7 @@ def timeless(entries: Entries) -> dict[tuple[str, str, str, str], tuple[str, Fie
 
 
 def client_entries(given: Any, stored: Any) -> Entries:
-    """Returns the managedFields entries that the client sent. If it sent none, or invalid ones, `stored` is
-    returned instead.
+    """Returns the managedFields entries that the client sent, or `stored` if they are missing or invalid.
 
     `stored` is ABSENT for a new object.
     """

@@ -56,8 +56,9 @@ class ManagedFieldsUpdater:
         return self._types[subresource]
 
     def created(self, obj: Object, *, manager: str, timestamp: str, given: Any = ABSENT) -> Entries:
-        """Returns the managedFields entries for a new object. `given` is the managedFields value that the
-        client sent.
+        """Returns the managedFields entries for a new object.
+
+        `given` is the managedFields value that the client sent.
         """
         taken: FieldSet = {}
         self._types[""].compare_fields(_EMPTY, obj, changed=taken, removed={})
@@ -71,8 +72,9 @@ class ManagedFieldsUpdater:
     def updated(
         self, new: Object, old: Object, *, manager: str, timestamp: str, subresource: str = "", given: Any = ABSENT
     ) -> Entries:
-        """Returns the managedFields entries for an update from `old` to `new`. If nothing changed, these are
-        the stored entries.
+        """Returns the managedFields entries for an update from `old` to `new`.
+
+        If nothing changed, these are the stored entries.
 
         `given` is the managedFields value that the client sent, which normally replaces the stored entries.
         It is ignored if it is invalid, or if the request is for a subresource.

@@ -122,8 +122,9 @@ def _common(node: SchemaNode) -> Object:
 
 
 def _description(node: SchemaNode) -> str:
-    """Returns a node's description, plus a sentence for each constraint that OpenAPI can't express,
-    such as "Immutable."
+    """Returns a node's description, plus a sentence for each constraint that OpenAPI can't express.
+
+    One such sentence is "Immutable."
     """
     sentences = [node.doc] if node.doc else []
     if isinstance(node, QuantityText | IntOrString) and node.minimum is not None:

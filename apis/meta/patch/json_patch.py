@@ -1,5 +1,6 @@
-"""JSON patch (RFC 6902), with the same behaviour as the library that kube-apiserver uses (evanphx/json-patch
-v4).
+"""Implements JSON patch (RFC 6902).
+
+It behaves like evanphx/json-patch v4, the library that kube-apiserver uses.
 
 Clients rely on that library's deviations from the RFC:
 

@@ -25,8 +25,9 @@ bytes of JSON.
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """A parsed patch. `apply` returns the patched object without modifying its argument, or raises
-    StatusError.
+    """A parsed patch.
+
+    `apply` returns the patched object without modifying its argument, or raises StatusError.
 
     The result isn't necessarily an object, because a patch can produce any JSON value.
     """
@@ -49,8 +50,9 @@ def parse_merge_patch(data: bytes) -> Patch:
 
 
 def merge(target: Any, patch: Any) -> Any:
-    """Applies a merge patch as defined in RFC 7386. The arguments aren't modified, but the result shares
-    their values.
+    """Applies a merge patch as defined in RFC 7386.
+
+    The arguments aren't modified, but the result shares their values.
     """
     if not isinstance(patch, dict):
         return patch

@@ -77,8 +77,9 @@ class Schema:
         return f'unknown field "{path}"{hint}'
 
     def near_misses(self, obj: Any) -> list[NearMiss]:
-        """Returns the preserved unknown fields that look like misspellings of a declared field, sorted by
-        path.
+        """Returns the preserved unknown fields that look like misspellings of a declared field.
+
+        They are sorted by path.
 
         Only declared fields that are listed in `Struct.aliases` are considered.
         """
@@ -89,9 +90,7 @@ class Schema:
         return _found(self._find_by_case, obj)
 
     def default(self, obj: Object) -> None:
-        """Fills in declared defaults and converts valid quantities to strings, modifying `obj`
-        in place.
-        """
+        """Fills in declared defaults and converts valid quantities to strings, modifying `obj` in place."""
         self._default(obj)
 
     def validate(self, obj: Object) -> list[FieldError]:

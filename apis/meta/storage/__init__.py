@@ -1,5 +1,6 @@
-"""The types that the `admission` and `storage` packages share. Admission decides on writes, and storage
-commits them.
+"""The types that the `admission` and `storage` packages share.
+
+Admission decides on writes, and storage commits them.
 
     record.py        a stored value, which consists of the object's JSON and a header with server data
     transaction.py   transactions, with their guards (preconditions), writes and outcomes

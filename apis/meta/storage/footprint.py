@@ -16,8 +16,9 @@ _USUAL_CHARGE_ENTRIES: Final = 24
 
 
 def footprint(json_bytes: int, labels: int, items: int = 0, charge_entries: int = 0) -> int:
-    """Returns an object's estimated memory in bytes. It is rounded up to whole blocks, so most edits don't
-    change it.
+    """Returns an object's estimated memory in bytes.
+
+    The estimate is rounded up to whole blocks, so most edits don't change it.
     """
     header_bytes = items * _ITEM_BYTES + max(charge_entries - _USUAL_CHARGE_ENTRIES, 0) * _CHARGE_ENTRY_BYTES
     return ceil((json_bytes + labels * _LABEL_BYTES + header_bytes) / _BLOCK_BYTES) * _BLOCK_BYTES

@@ -57,8 +57,9 @@ class Transactor(Protocol):
         ...
 
     async def newest(self, keys: Collection[str]) -> dict[str, Snapshot]:
-        """Returns the newest known value of each key. A key is only read from etcd if this process knows no
-        value for it.
+        """Returns the newest known value of each key.
+
+        A key is only read from etcd if this process knows no value for it.
 
         The values may be stale, which a transaction's guards will detect. Raises Unavailable.
         """

@@ -22,8 +22,9 @@ Errors = list[str]
 
 
 class MergeType(Protocol):
-    """Defines how server-side apply compares and merges one type of value, and how it tracks ownership of its
-    fields.
+    """Defines how server-side apply handles one type of value.
+
+    This covers comparing and merging values, and tracking who owns their fields.
     """
 
     def all_paths(self, value: Any) -> FieldSet:

@@ -232,8 +232,9 @@ class DeducedType(ObjectType):
 
 
 def compare_objects(kind: ObjectType, old: Mapping[str, Any], new: Mapping[str, Any]) -> tuple[FieldSet, FieldSet]:
-    """Compares two objects, and returns two unsorted field sets: the added or changed fields, and the removed
-    ones.
+    """Compares two objects.
+
+    Returns two unsorted field sets: the added or changed fields, and the removed ones.
 
     Most updates change only a small part of an object, so top-level fields whose JSON is identical are
     skipped.

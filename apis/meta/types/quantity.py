@@ -99,8 +99,9 @@ def nano_hours_of(text: str) -> NanoHours:
 
 @lru_cache(maxsize=4096)  # the same totals are formatted again and again
 def text_of(nanos: int, form: Format) -> str:
-    """Formats an amount in nanos as a canonical quantity, using the largest suffix that keeps the number
-    whole.
+    """Formats an amount in nanos as a canonical quantity.
+
+    It uses the largest suffix that keeps the number whole.
 
     The BinarySI format falls back to decimal suffixes for fractions and for amounts below 1024.
     """

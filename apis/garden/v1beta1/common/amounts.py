@@ -39,8 +39,9 @@ _FINEST_PRICE = NANOS // 10**6
 
 @lru_cache(maxsize=1024)  # the rows of a table often repeat the same few amounts
 def readable(metric: str, text: str) -> str:
-    """Formats an amount for display. For example, 3k becomes `3000`, 12992276070400m bytes become `12.1Gi`,
-    and a cost of 1500m becomes `1.50`.
+    """Formats an amount for display.
+
+    For example, 3k becomes `3000`, 12992276070400m bytes become `12.1Gi`, and a cost of 1500m becomes `1.50`.
 
     A rounded size or cost starts with a tilde. Fractions of other metrics are formatted as in `shown_amount`. Text
     that is not a quantity is returned unchanged.

@@ -1,5 +1,6 @@
-"""Definitions that several kinds in this API group share: references, metrics, conditions, columns and the
-finalizer.
+"""Definitions that several kinds in this API group share.
+
+They cover references, metrics, conditions, columns and the finalizer.
 """
 
 from collections.abc import Collection, Iterator, Mapping
@@ -191,8 +192,9 @@ STATUS = Column(
 
 
 def some_names(names: Collection[str], most: int = 10) -> str:
-    """Formats names as a sorted, comma-separated list. A list of more than `most` names is cut off with "and
-    N more".
+    """Formats names as a sorted, comma-separated list.
+
+    A list of more than `most` names is cut off with "and N more".
     """
     more = len(names) - most
     return ", ".join(sorted(names)[:most]) + (f" and {more} more" if more > 0 else "")

@@ -1,4 +1,6 @@
-"""Defines the valid metric names, which fall into three groups:
+"""Defines the valid metric names.
+
+They fall into three groups:
 
 * The metrics for Shoots, listed in `METRICS`. `<class>` in a name stands for the class of a volume type in a
   CloudProfile, as in `storage.premium`. To add a metric, list it here, and add the function that computes it to
@@ -199,8 +201,9 @@ def is_extended_resource(metric: str) -> bool:
 
 
 def count_names(names: Iterable[str]) -> int:
-    """Returns a weighted count of canonical metric names, for limiting the size of a stored usage
-    record (a ledger).
+    """Returns a weighted count of canonical metric names.
+
+    The count is used to limit the size of a stored usage record (a ledger).
 
     A name of up to 128 characters counts as 1, a name of up to 256 counts as 2, and so on. Built-in names
     count as 0, because there is only a short, fixed list of them.
@@ -209,8 +212,7 @@ def count_names(names: Iterable[str]) -> int:
 
 
 def is_fixed_name(metric: str) -> bool:
-    """Returns whether a metric is built in, like `requests.cpu`, as opposed to a name that a client
-    can make up.
+    """Returns whether a metric is built in, like `requests.cpu`, rather than made up by a client.
 
     Built-in metrics come from a short, fixed list. Their usage is always counted and billed, even if no quota
     or price mentions them.

@@ -27,8 +27,9 @@ _MAX_FACTOR: Final = 10
 
 
 def is_steep(old_rate: Fraction | int, new_rate: Fraction | int) -> bool:
-    """Returns whether a price rises more than tenfold, and so needs a confirmation. This includes any
-    increase from zero.
+    """Returns whether a price rises more than tenfold, and so needs a confirmation.
+
+    This includes any increase from zero.
     """
     return new_rate > _MAX_FACTOR * old_rate
 

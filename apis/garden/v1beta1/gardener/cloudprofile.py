@@ -94,8 +94,9 @@ _VOLUME_TYPES = ListOf(
 
 
 def _provider(name: str) -> Struct:
-    """Returns the schema for one provider's section of a CloudProfile. On OpenStack, a machine type also
-    defines a volume.
+    """Returns the schema for one provider's section of a CloudProfile.
+
+    On OpenStack, a machine type also defines a volume.
     """
     own = _OWN_VOLUME if name == "openstack" else {}
     own_aliases = _OWN_VOLUME_ALIASES if name == "openstack" else {}
@@ -126,8 +127,9 @@ def _provider(name: str) -> Struct:
 
 
 def _sizes(profile: object) -> dict[tuple[str, str, str], tuple[str, Any]]:
-    """Returns the memory and volume sizes in a profile, as a map from (provider, machine type, field) to
-    (path, size).
+    """Returns the memory and volume sizes in a profile.
+
+    The result maps (provider, machine type, field) to (path, size).
     """
     return {
         (provider, text_at(item, "name"), field): (f"{path}[{index}].{field}", item[field])

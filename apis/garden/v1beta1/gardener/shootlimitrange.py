@@ -1,5 +1,6 @@
-"""The ShootLimitRange kind, which sets limits and defaults for the shoots in a namespace, as a LimitRange
-does for pods.
+"""The ShootLimitRange kind, which sets limits and defaults for the shoots in a namespace.
+
+A LimitRange does the same for pods.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -42,8 +43,9 @@ _MAX_TYPE_NAME = 253
 
 
 def whole_machines(nanos: int) -> int | None:
-    """Converts nanos (10^-9) to a machine count for autoScalerMin or autoScalerMax. Returns None if it isn't
-    a valid count.
+    """Converts nanos (10^-9) to a machine count for autoScalerMin or autoScalerMax.
+
+    Returns None if the amount isn't a valid count.
     """
     machines, rest = divmod(nanos, NANOS)
     return machines if not rest and machines <= MAX_MACHINES else None

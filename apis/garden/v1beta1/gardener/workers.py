@@ -101,8 +101,9 @@ def provider_schema(name: str) -> Struct:
 
 
 def providers_in(spec: object) -> list[str]:
-    """Returns the names of the providers in a Shoot's `spec.cloud` or a CloudProfile's `spec`, in the order
-    they appear.
+    """Returns the names of the providers in a Shoot's `spec.cloud` or a CloudProfile's `spec`.
+
+    They are listed in the order in which they appear.
     """
     return [name for name in dict_at(spec) if name in PROVIDERS]
 

@@ -45,8 +45,9 @@ def increase_annotation(write_id: str, metrics: Iterable[str]) -> str:
 
 
 def increased_metrics(claim: Object, old: Object | None) -> set[str]:
-    """Returns the metrics in a claim's `INCREASE` annotation. The result is empty if the annotation is the
-    same as in `old`.
+    """Returns the metrics in a claim's `INCREASE` annotation.
+
+    The result is empty if the annotation is the same as in `old`.
     """
     text = _new_value(INCREASE, claim, old)
     return set(text.partition(":")[2].split(",")) if text else set()

@@ -107,8 +107,7 @@ def shoot_owner(namespace: str, ref: object) -> Owner:
 
 
 def owner_index(claim: Object) -> tuple[str, ...]:
-    """Returns the values under which a claim is listed in the watch cache's `OWNER_INDEX`: its Meter
-    and its Shoot.
+    """Returns a claim's Meter and Shoot, under which it is listed in the watch cache's `OWNER_INDEX`.
 
     The index finds the claims to release when a Meter or a Shoot is deleted. A claim that is already
     terminating, and no longer has the meter's finalizer, doesn't need to be released. Its result is empty.

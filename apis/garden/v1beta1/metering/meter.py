@@ -51,8 +51,9 @@ _VERSION: Final = re.compile("[a-z0-9]([-a-z0-9]*[a-z0-9])?")
 
 
 def group_and_resource(name: str) -> tuple[str, str]:
-    """Splits a Meter's name into its API group and resource. For example, `deployments.apps` gives ("apps",
-    "deployments").
+    """Splits a Meter's name into its API group and resource.
+
+    For example, `deployments.apps` gives ("apps", "deployments").
     """
     resource, _, group = name.partition(".")
     return group, resource
@@ -191,8 +192,9 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def _ready(meter: Object, _header: Header) -> object:
-    """Formats the Ready column, which shows how many of the Meter's clusters are ready, for example `2/3` or
-    `3/3 (1 skipped)`.
+    """Formats the Ready column, which shows how many of the Meter's clusters are ready.
+
+    Examples are `2/3` and `3/3 (1 skipped)`.
 
     A cluster only counts as ready if it reports `Ready` for the Meter's current generation.
     """
@@ -203,8 +205,9 @@ def _ready(meter: Object, _header: Header) -> object:
 
 
 def _uncontrolled(meter: Object, _header: Header) -> object:
-    """Formats the Uncontrolled column. It lists the first few metrics that are in use but have neither a
-    limit nor a price.
+    """Formats the Uncontrolled column.
+
+    It lists the first few metrics that are in use but have neither a limit nor a price.
     """
     metrics = [entry["metric"] for entry in list_at(meter, "status", "uncontrolled")]
     shown = ",".join(metrics[:_SHOWN_METRICS])

@@ -1,5 +1,6 @@
-"""The schema and validation of a Meter's `spec.prices`. `admission.meter_pricing.price_list` uses them to
-compute costs.
+"""The schema and validation of a Meter's `spec.prices`.
+
+`admission.meter_pricing.price_list` uses these prices to compute costs.
 """
 
 from collections.abc import Iterator, Mapping
@@ -134,8 +135,7 @@ class _Entry(NamedTuple):
 
 
 def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each price in a Meter that rises more than tenfold, unless the update
-    confirms the increase.
+    """Yields an error for each price in a Meter that rises more than tenfold, unless the update confirms it.
 
     A metric can have several entries in `spec.prices`, for nodes with different labels. A node gets the price
     of the first entry that matches it. So a price can also rise because entries are added, removed or

@@ -76,6 +76,7 @@ def charged_of(claim: Object) -> dict[str, str]:
 
 def running_of(claim: Object) -> dict[str, str] | None:
     """Returns the amounts in a claim's `status.running`, keyed by canonical metric name.
+
     They count against budgets.
 
     Zero amounts and invalid entries are omitted.
@@ -224,8 +225,9 @@ def _metric_errors(path: str, metrics: Mapping[str, Any], before: Mapping[str, A
 
 
 def _is_of_a_cluster(claim: Object) -> bool:
-    """Returns whether a claim represents an object in a cluster, which is the case if
-    it has `spec.objectRef.cluster`.
+    """Returns whether a claim represents an object in a cluster.
+
+    That is the case if it has `spec.objectRef.cluster`.
 
     The meter takes the amounts in such a claim from a real object, so they must be accepted even if they look
     wrong. For example, Kubernetes lets a pod request 200m of memory, which is a fifth of a byte.

@@ -1,5 +1,6 @@
-"""The AppliedQuota kind, which shows a quota to the users of one namespace. It is computed on demand and
-never stored.
+"""The AppliedQuota kind, which shows a quota to the users of one namespace.
+
+It is computed on demand and never stored.
 """
 
 from dataclasses import replace

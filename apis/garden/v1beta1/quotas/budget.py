@@ -184,8 +184,7 @@ def is_evicting(quota: ReadOnlyObject) -> bool:
 
 
 def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
-    """Returns whether a Quota has `whenSpent: Evict` but is being deleted. Such a quota no
-    longer evicts pods.
+    """Returns whether a Quota has `whenSpent: Evict`, but no longer evicts pods because it is being deleted.
 
     When a quota is deleted, it loses any extra budget that was granted through QuotaRequests. The remaining
     budget might already be spent. A finalizer can then keep the quota around for any length of time. If the
@@ -196,8 +195,9 @@ def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
 
 
 def declared_when_spent(quota: ReadOnlyObject | None) -> WhenSpent:
-    """Returns `spec.budget.whenSpent` as it is written in the quota. For the behaviour that is in effect, see
-    `when_spent_of`.
+    """Returns `spec.budget.whenSpent` as it is written in the quota.
+
+    For the behaviour that is in effect, see `when_spent_of`.
     """
     return WhenSpent(at(quota, "spec", "budget", "whenSpent") or WhenSpent.DENY)
 

@@ -140,8 +140,9 @@ def uses_at(budget: Mapping[str, Any], now: datetime, currency: str = "") -> Seq
 
 
 def _runs_out(start: datetime, renewal: datetime, hard: NanoHours, rate: Nanos) -> datetime | None:
-    """Returns when a budget will run out if spending starts from zero at `start`. Returns None if it lasts
-    until `renewal`.
+    """Returns when a budget will run out if spending starts from zero at `start`.
+
+    Returns None if it lasts until `renewal`.
     """
     if rate and (seconds := -(-hard * 3600 // rate)) < (renewal - start).total_seconds():
         return start + timedelta(seconds=seconds)

@@ -1,5 +1,6 @@
-"""The DivisibleQuota kind, which lists the quotas under which the caller is allowed to create child quotas.
-It is never stored.
+"""The DivisibleQuota kind, which is never stored.
+
+It lists the quotas under which the caller is allowed to create child quotas.
 
 For example, a department admin has the `divide` permission on one specific quota, but isn't allowed to list
 the quotas in its namespace. Kubernetes offers no way to ask for your own permissions across all namespaces.

@@ -85,8 +85,9 @@ def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> O
 
 
 def granted_terms(decision: Object, request: ReadOnlyObject) -> Object:
-    """Returns the amounts and end time that an approval grants. Fields that the decision omits default to the
-    requested values.
+    """Returns the amounts and end time that an approval grants.
+
+    Fields that the decision omits default to the requested values.
     """
     terms = {name: _term(decision, request["spec"], name) for name in _TERMS}
     return {name: value for name, value in terms.items() if value}

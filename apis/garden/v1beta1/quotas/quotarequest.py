@@ -131,8 +131,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
 
 
 def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:
-    """Checks that the quota has every limit and budget that an increase would raise. Yields an error for each
-    missing one.
+    """Yields an error for each limit or budget that an increase would raise, but that the quota doesn't have.
 
     `terms` describes the increase. It is the `spec` or the `status.granted` of a valid QuotaRequest.
     """

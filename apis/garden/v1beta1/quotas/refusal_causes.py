@@ -1,5 +1,6 @@
-"""Describes why quotas refused a request, both as structured causes for programs and as a
-sentence for people.
+"""Describes why quotas refused a request.
+
+Programs get structured causes, and people get a sentence.
 
 A StatusCause has only a reason, a field and a message, and kube-apiserver drops anything else from a
 webhook's Status. So the amounts are encoded in the message, as exact canonical quantities:
