@@ -34,8 +34,9 @@ class ReleaseError(Exception):
 
 
 def version_problems(chart: Object, changelog: str, tag: str) -> Iterator[str]:
-    """Yields an error message for each place whose version differs from the package's. `tag` is empty for a
-    trial build.
+    """Yields an error message for each place whose version differs from the package's.
+
+    `tag` is empty for a trial build.
     """
     for field in ("version", "appVersion"):
         if chart[field] != __version__:

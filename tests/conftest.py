@@ -79,8 +79,9 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Runs the files with slow tests first and the unit tests last, so that all workers finish at about the
-    same time.
+    """Runs the files with slow tests first, and the unit tests last.
+
+    That way, all workers finish at about the same time.
     """
     slow = {item.path for item in items if item.get_closest_marker("slow")}
     items.sort(key=lambda item: (item.path not in slow, item.nodeid.startswith("tests/unit/")))

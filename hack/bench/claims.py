@@ -1,5 +1,6 @@
-"""The `--claims` benchmark, which compares QuotaClaims with Shoots, and a quota that covers many claims with
-an empty one.
+"""The `--claims` benchmark, which compares QuotaClaims with Shoots.
+
+It also compares a quota that covers many claims with an empty one.
 """
 
 import asyncio
@@ -88,8 +89,7 @@ class ClaimComparison:
         self._size.add("peak RSS until Ready, MB", large.name, large.peak_resident_mb())
 
     def _cost_of_creates(self, other: Server) -> Table:
-        """Compares the CPU time of a create in the two checkouts, both for single requests and for concurrent
-        ones.
+        """Compares the CPU time of a create in the two checkouts, for single and for concurrent requests.
 
         Both servers run at the same time, so that any other load on the machine affects them equally.
         """

@@ -162,8 +162,9 @@ async def leave_lists_unread(server: Server, lists: int, seconds: float) -> Obse
 
 
 async def usage(server: Server, workload: Workload) -> tuple[int, int]:
-    """Returns the number of objects that the quota counts and the number that exist, once both have stopped
-    changing.
+    """Returns the number of objects that the quota counts, and the number that exist.
+
+    It waits until both have stopped changing.
     """
     previous = None
     async with session_for(server) as session, asyncio.timeout(_TIMEOUT_SECONDS):

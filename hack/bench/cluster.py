@@ -122,8 +122,7 @@ class Cluster:
 
 
 class Installation(Cluster):
-    """A cluster in which a checkout's Helm chart is installed, and its API servers and their etcd are
-    running.
+    """A cluster in which a checkout's Helm chart is installed, and its API servers and their etcd are running.
 
     The meters aren't running until `start_meters` is called.
     """

@@ -46,8 +46,9 @@ class TeamNamespace:
 
     @property
     def quotas(self) -> list[tuple[str, str]]:
-        """The quotas that apply to the namespace, as pairs of a quota and its parent. Both are in the form
-        `namespace/name`.
+        """The quotas that apply to the namespace, as pairs of a quota and its parent.
+
+        Both are in the form `namespace/name`.
         """
         department = f"departments/{self.department}"
         return [(_COMPANY, ""), (department, _COMPANY), (f"{self.department}/{self.team}", department)]

@@ -1,5 +1,4 @@
-"""Installs one checkout for the fictional company, and measures the CPU time of the `--history` operations on
-it.
+"""Installs one checkout for the fictional company, and measures the CPU time of the `--history` operations.
 
 Each measurement lasts until the server and etcd are idle again, so it includes any background work that the
 operation causes.
@@ -65,8 +64,9 @@ class Site:
 
     @contextmanager
     def measured(self, operation: str, repeats: int = 1) -> Iterator[None]:
-        """Records the CPU time that the server and etcd spend on an operation, which the `with` block runs
-        `repeats` times.
+        """Records the CPU time that the server and etcd spend on an operation.
+
+        The `with` block must run the operation `repeats` times.
         """
         server_before = self.server.cpu_seconds()
         etcd_before = self.etcd.cpu_seconds()
@@ -102,8 +102,9 @@ class Site:
             raise BenchError(f"{self.name} was idle before its controllers had run")
 
     def measure_resync(self) -> None:
-        """Measures the periodic resync on an otherwise idle server, and then restarts the server with its
-        usual settings.
+        """Measures the periodic resync on an otherwise idle server.
+
+        Afterwards, it restarts the server with its usual settings.
         """
         self._stop()
         self.server = self._serve(f"--resync-interval={_RESYNC_SECONDS}s")
@@ -123,8 +124,9 @@ class Site:
         self.restart()
 
     def measure_verify(self) -> None:
-        """Measures `verify --continue` when there are no new revisions to check, which is the fixed cost of
-        every periodic run.
+        """Measures `verify --continue` when there are no new revisions to check.
+
+        This is the fixed cost of every periodic run.
 
         etcd is compacted first, so from the second call on, `verify` reports that it has missed some
         revisions.
@@ -190,8 +192,9 @@ class Site:
         return self._serving.enter_context(server)
 
     def _stop(self) -> None:
-        """Shuts the server down gracefully, so that the next one doesn't have to wait for the leader's lease
-        to expire.
+        """Shuts the server down gracefully.
+
+        That way, the next server doesn't have to wait for the leader's lease to expire.
         """
         pid = self.server.pid
         os.kill(pid, signal.SIGTERM)

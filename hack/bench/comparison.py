@@ -110,8 +110,9 @@ class Comparison:
         return table
 
     def _exactness(self) -> Table:
-        """Compares each quota's usage with the number of existing objects. Raises BenchError if quotaapi has
-        miscounted.
+        """Compares each quota's usage with the number of existing objects.
+
+        Raises BenchError if quotaapi has miscounted.
         """
         table = self._table("After the load", ratios=False)
         for server in self._servers:

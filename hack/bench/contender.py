@@ -74,8 +74,9 @@ class Contender:
         return time.perf_counter() - start
 
     def lives(self, count: int) -> Iterator[str]:
-        """Takes `count` new pods through their lifecycle, and yields the name of each stage once the cluster
-        has processed it.
+        """Takes `count` new pods through their lifecycle.
+
+        Yields the name of each stage once the cluster has processed it.
 
         All pods complete one stage before the next begins, so that the meter can't skip a stage for any of
         them.

@@ -1,5 +1,6 @@
-"""The `--existing` benchmark, which measures the time and memory that a meter needs to charge a cluster's
-existing pods.
+"""The `--existing` benchmark, in which a meter charges a cluster's existing pods.
+
+It measures the time and memory that the meter needs.
 """
 
 import asyncio
@@ -65,8 +66,9 @@ def _first_start(cluster: Installation, size: int) -> Iterator[tuple[str, float]
 
 
 def _further_replicas(cluster: Installation) -> Iterator[tuple[str, float]]:
-    """Measures the startup of an additional server and meter, which have to read all claims, as they do after
-    an upgrade.
+    """Measures the startup of an additional server and meter.
+
+    They have to read all claims, as they do after an upgrade.
     """
     for name, start_one in (("server", cluster.start_server), ("meter", cluster.start_meter)):
         start = time.perf_counter()
@@ -79,8 +81,9 @@ def _further_replicas(cluster: Installation) -> Iterator[tuple[str, float]]:
 
 
 def _fill(cluster: Cluster, size: int) -> None:
-    """Stores `size` copies of a running pod directly in kube-apiserver's etcd, which is much faster than
-    using the API.
+    """Stores `size` copies of a running pod directly in kube-apiserver's etcd.
+
+    This is much faster than using the API.
     """
     original = pods.in_namespace("original", {})
     stages = pods.life(original.collection, pods.typical_pod)

@@ -165,8 +165,9 @@ class MeterComparison:
             table.add(row, contender.name, (count - counters[what]) / created * 100)
 
     def _count(self, contender: Contender, table: Table) -> None:
-        """Checks that the quota counts exactly the existing pods, once the reservations for abandoned creates
-        have expired.
+        """Checks that the quota counts exactly the existing pods.
+
+        It waits for the reservations of abandoned creates to expire.
         """
         existing = contender.existing(contender.pods)
         contender.wait_used(existing)
@@ -177,8 +178,9 @@ class MeterComparison:
 
 
 def _ms_each(before: Mapping[str, float], after: Mapping[str, float], count: int) -> dict[str, float]:
-    """Returns the CPU time per pod in milliseconds, for the whole cluster (key `all`) and for each of its
-    components.
+    """Returns the CPU time per pod in milliseconds, for each component of the cluster.
+
+    The key `all` contains the total.
     """
     spent = {part: (after[part] - before[part]) / count * 1e3 for part in after}
     return {"all": sum(spent.values()), **spent}

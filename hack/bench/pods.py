@@ -1,5 +1,6 @@
-"""The pods that the benchmarks create, the API requests in a pod's lifecycle, and three kinds of admission
-control for pods.
+"""The pods that the benchmarks create.
+
+This module also defines the API requests in a pod's lifecycle, and three kinds of admission control for pods.
 """
 
 from collections.abc import Callable, Mapping
@@ -76,8 +77,9 @@ def _status(path: str, phase: str, state: Object) -> Write:
 
 
 def life(collection: str, build: Callable[[str], Object]) -> Mapping[str, Callable[[str], Write]]:
-    """Returns the stages of a pod's lifecycle in order, each with a function that builds its API request from
-    the pod's name.
+    """Returns the stages of a pod's lifecycle in order.
+
+    Each comes with a function that builds its API request from the pod's name.
     """
     running = {"running": {"startedAt": _TIME}}
     ended = {"terminated": {"exitCode": 0}}

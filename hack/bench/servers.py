@@ -90,8 +90,9 @@ class Server(Process):
         return bool(self.verify_command)
 
     def verify(self) -> None:
-        """Checks that the recorded usage of every quota was exact at every etcd revision, and raises
-        BenchError if not.
+        """Checks that the recorded usage of every quota was exact at every etcd revision.
+
+        Raises BenchError if it wasn't.
         """
         done = subprocess.run(self.verify_command, capture_output=True, text=True, timeout=_VERIFY_SECONDS, check=False)
         if done.returncode:
@@ -189,8 +190,9 @@ def idle_webhook(cluster: Server) -> Iterator[tuple[Process, Object]]:
 
 
 def kube_apiserver_binary() -> Path:
-    """Returns the path of kube-apiserver in KUBE_BIN. If that isn't set, conda-forge's build is installed on
-    first use.
+    """Returns the path of kube-apiserver in KUBE_BIN.
+
+    If that isn't set, conda-forge's build is installed on first use.
     """
     if directory := os.environ.get("KUBE_BIN"):
         return Path(directory, "kube-apiserver")

@@ -1,5 +1,6 @@
-"""The `--history` benchmark, which measures how the cost of reads and background work grows with a company's
-size and age.
+"""The `--history` benchmark, which varies a company's size and age.
+
+It measures how the cost of reads and background work grows with them.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -114,8 +115,9 @@ class SizeAndAge:
         yield month_end.table(sites, f"from={month}-01&to={self._end_of_last_month}", self._rounds)
 
     def _team_reports(self, site: Site) -> dict[str, list[float]]:
-        """Measures reading one team's bill for last month, both as the quota's owner and as the finance
-        department would.
+        """Measures reading one team's bill for last month.
+
+        The bill is read both as the quota's owner would read it, and as the finance department would.
         """
         period = f"from={self._end_of_last_month.replace(day=1)}&to={self._end_of_last_month}"
         paths = {

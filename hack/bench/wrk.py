@@ -40,8 +40,9 @@ def create(server: Server, workload: Workload, *, connections: int, seconds: int
 
 
 def get(server: Server, prefix: str, count: int, *, connections: int, seconds: int) -> Load:
-    """Sends GET requests for `seconds` seconds, for the Shoots whose names consist of `prefix` and a number
-    below `count`.
+    """Sends GET requests for Shoots, for `seconds` seconds.
+
+    The Shoots' names consist of `prefix` and a number below `count`.
     """
     variables = {"PREFIX": prefix, "COUNT": str(count)}
     return _run(server.url + server.shoots.collection, connections, seconds, variables)

@@ -1,5 +1,6 @@
-"""Prints a CycloneDX SBOM for the container image. It lists the Debian packages and the running interpreter's
-Python packages.
+"""Prints a CycloneDX SBOM for the container image.
+
+It lists the Debian packages and the running interpreter's Python packages.
 """
 
 import platform

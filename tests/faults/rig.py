@@ -68,8 +68,9 @@ class Bounds:
 
 @dataclass(slots=True)
 class Rig:
-    """A running installation. `etcd_url`: etcd's own address, without a proxy. `tolerated`: lines that logs may
-    have.
+    """A running installation.
+
+    `etcd_url` is etcd's own address, without a proxy. `tolerated` lists the lines that the logs may contain.
     """
 
     servers: Sequence[ServerProcess]

@@ -23,8 +23,9 @@ _METERED = "quota.garden.sapcloud.io/metered"
 
 
 def install(node: Node) -> None:
-    """Installs a release's chart with the web UI, under the Pod Security Standard `restricted` and with a
-    random uid.
+    """Installs a release's chart with the web UI.
+
+    Its pods run under the Pod Security Standard `restricted`, and with a random uid.
     """
     node.apply(_namespace(NAMESPACE, {"pod-security.kubernetes.io/enforce": "restricted"}))
     # This is how OpenShift runs pods.

@@ -182,8 +182,10 @@ def _types(model: Model, prefix: str, since: int, team: str | None) -> list[tupl
 
 
 def _transaction(backend: MemoryBackend, model: Model, writes: dict[str, str | None]) -> Transaction | None:
-    """The transaction for one more revision, which the model has applied; None if nothing is to be
-    written."""
+    """Applies one more revision to the model, and returns the transaction for it.
+
+    Returns None if there is nothing to write.
+    """
     real = {key: team for key, team in writes.items() if team is not None or key in model.state}
     if not real:
         return None
@@ -203,8 +205,10 @@ def _transaction(backend: MemoryBackend, model: Model, writes: dict[str, str | N
 def test_before_the_window_history_has_exactly_the_later_events_until_it_is_compacted(
     before: list[dict[str, str | None]], after: list[dict[str, str | None]], team: str | None, size: int, compacted: int
 ) -> None:
-    """A server that starts in the middle. Only compacted events are missing, whatever its window
-    has."""
+    """The server starts in the middle of the history.
+
+    Only compacted events are missing, whatever its window contains.
+    """
     model = Model()
     backend = MemoryBackend()
     for writes in before:

@@ -112,8 +112,11 @@ def conditions(*expressions: str) -> list[Object]:
 
 
 class AdmissionExchange:
-    """`unchecked`: kube-apiserver would refuse the configuration, so the recorder writes it to etcd. Clusters have
-    such objects from other versions of Kubernetes."""
+    """An API request, together with the webhooks and policies that are configured for it.
+
+    `unchecked` means that kube-apiserver would refuse the configuration, so the recorder writes it to etcd. Clusters
+    have such objects from other versions of Kubernetes.
+    """
 
     def __init__(
         self, name: str, write: Write, *parts: ScriptedWebhook | PolicyWithBindings, unchecked: bool = False

@@ -137,8 +137,10 @@ class Playback(requests.Session):
         }
 
     def _calls(self, exchange: AdmissionExchange) -> list[Object]:
-        """In order of arrival. Validating webhooks run in parallel, so each run of them is sorted by name. So are
-        the objects of a collection, which this server deletes in parallel.
+        """Returns the webhook calls of an exchange, in order of arrival.
+
+        Validating webhooks run in parallel, so each run of them is sorted by name. So are the objects of a collection,
+        which this server deletes in parallel.
 
         Calls that time out are left out: on a busy machine they may never arrive.
         """

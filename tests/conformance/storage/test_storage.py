@@ -27,8 +27,10 @@ async def write(stack: Stack, guards: Mapping[str, int], *writes: Write) -> Comm
 
 
 async def events_until(stack: Stack, after: int, last: int) -> list[tuple[int, Sequence[RawEvent]]]:
-    """The events of a watch after revision `after` up to `last`, without progress and without the
-    implementation's own keys."""
+    """Returns the events of a watch, starting after revision `after` and ending with `last`.
+
+    Progress notifications and the implementation's own keys are left out.
+    """
     seen: list[tuple[int, Sequence[RawEvent]]] = []
     async with asyncio.timeout(10), aclosing(stack.backend.events(after)) as batches:  # type: ignore[type-var]
         async for revision, events in batches:

@@ -1,5 +1,6 @@
-"""The weekly tasks of an administrator and a user in the web UI. Each takes at most four clicks from the
-start page.
+"""The weekly tasks of an administrator and a user in the web UI.
+
+Each takes at most four clicks from the start page.
 
 The administrator uses a kubeconfig, and everyone else is behind a proxy. Following a link or pressing a
 button counts as a click, but typing doesn't. No task changes anything that another task checks.
@@ -69,8 +70,9 @@ class Task:
         return str(self._browser.run("return document.querySelector(arguments[0]).ariaLabel", selector))
 
     def unfold(self, selector: str) -> None:
-        """Opens the numbers below a chart, so that the test can read them. A person reads the chart, so this is
-        no click.
+        """Opens the numbers below a chart, so that the test can read them.
+
+        A person would read the chart itself, so this doesn't count as a click.
         """
         self._browser.run("document.querySelector(arguments[0]).open = true", selector)
 
@@ -103,8 +105,9 @@ def cluster(institute: Institute) -> RealCluster:
 
 @pytest.fixture(scope="module")
 def start(institute: Institute, cluster: RealCluster) -> Iterator[Callable[[str], Task]]:
-    """Opens the start page for the first time, either with a token behind the proxy, or without one as the
-    administrator.
+    """Yields a function that opens the start page for the first time.
+
+    With a token, it goes through the proxy. Without one, it acts as the administrator.
     """
     address = f"127.0.0.1:{reserved_port(cluster)}"
     behind_proxy = (

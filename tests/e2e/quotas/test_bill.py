@@ -1,5 +1,6 @@
-"""The bill of a cluster with a real kube-apiserver and a meter: without quotas, after a rename, and after a
-wrong price.
+"""The bill of a cluster with a real kube-apiserver and a meter.
+
+It is checked without quotas, after a rename, and after a wrong price.
 """
 
 import shlex

@@ -1,5 +1,6 @@
-"""The commands of docs/tasks/rollout.md, for thirty teams. The guide labels every team's namespace, so it gets
-its own cluster.
+"""The commands of docs/tasks/rollout.md, for thirty teams.
+
+The guide labels every team's namespace, so it gets its own cluster.
 """
 
 import os

@@ -55,8 +55,9 @@ def refusing_policy(cluster: RealCluster, namespace: str, *arguments: str, body:
 
 
 def test_tenants_cannot_remove_what_is_in_use(cluster: RealCluster, namespace: str) -> None:
-    """This is one test, because kube-apiserver takes a moment to notice that policies were deleted and created
-    again.
+    """Runs all checks of the deletion policies.
+
+    This is one test, because kube-apiserver takes a moment to notice that policies were deleted and created again.
     """
     check_types(cluster)
     check_pods(cluster, namespace)

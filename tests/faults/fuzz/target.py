@@ -73,8 +73,10 @@ class Target:
         return fingerprint(self._etcd_url, self._etcd)
 
     def check(self, answer: Answer | None, before: Fingerprint, *, reads: bool, of_many: bool = False) -> None:
-        """`reads`: what was asked for changes nothing even where it succeeds. `of_many`: a collection
-        was to be deleted, where the first object that cannot go does not bring back those before it.
+        """Checks that a request caused no server fault, and that it changed nothing if it failed.
+
+        `reads` means that the request changes nothing even if it succeeds. `of_many` means that it deletes a
+        collection. In that case, an object that can't be deleted doesn't bring back those before it.
 
         The caller must check a connection that is closed without a response.
         """

@@ -213,8 +213,10 @@ async def test_thousands_of_idle_connections_do_no_harm(server: ServerProcess) -
 async def test_full_in_flight_limits_only_reject_requests_of_their_own_kind_from_ordinary_users(
     server: ServerProcess,
 ) -> None:
-    """Endless uploads occupy all in-flight slots for writes of ordinary users. Reads, system:masters and health checks
-    still work."""
+    """Endless uploads occupy all in-flight slots for writes of ordinary users.
+
+    Reads, system:masters and health checks still work.
+    """
     anna = {"Authorization": "Bearer anna"}
     context = server.ssl_context(admin=False)
     path = f"{GROUP_PATH}/namespaces/garden-trial/quotas"

@@ -16,8 +16,7 @@ pytestmark = pytest.mark.integration
 async def test_another_replicas_delete_is_a_conflict_after_a_lost_answer(
     etcd_process: EtcdProcess, prefix: str
 ) -> None:
-    """Both replicas find the key deleted, but only one of them did it, together with another
-    write."""
+    """Both replicas find the key deleted, but only one of them deleted it, together with another write."""
     async with (
         fault_proxy(etcd_process.port) as proxy,
         etcd_stack(proxy.endpoint, prefix=prefix) as stack,

@@ -32,8 +32,9 @@ Change = tuple[int, str, str]
 
 @dataclass(slots=True)
 class Informer:
-    """Lists and watches like client-go's reflector: resumes at its version after the end of a stream, and lists again
-    after an error event.
+    """Lists and watches like client-go's reflector.
+
+    It resumes at its version after the end of a stream, and lists again after an error event.
 
     `selector`: of labels, as the query has it.
     """

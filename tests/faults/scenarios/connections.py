@@ -26,8 +26,9 @@ FREED_SECONDS = 300.0
 
 
 async def connections_idle(bounds: Bounds) -> None:
-    """Each connection sends one request and then stays idle. Memory depends on their number, not on how many
-    there were before.
+    """Each connection sends one request and then stays idle.
+
+    Memory depends on the number of open connections, not on how many there were before.
     """
     count = min(bounds.connections, _file_limit() - OTHER_FILES)
     async with one_etcd() as etcd, rig(etcd.endpoint, bounds) as running, running.load() as load:

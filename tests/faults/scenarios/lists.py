@@ -1,5 +1,6 @@
-"""Hundreds of long lists that clients read fully, partly or not at all: little memory each, other clients are
-served.
+"""Clients request hundreds of long lists, and read them fully, partly or not at all.
+
+Each list must take little memory, and other clients must still be served.
 """
 
 import asyncio

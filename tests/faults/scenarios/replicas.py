@@ -55,8 +55,9 @@ async def _total(running: Rig, metric: str) -> float:
 
 
 async def many_come_and_go(bounds: Bounds) -> None:
-    """Create many namespaces with quotas, bindings and shoots, and delete them again. Only their spending may
-    remain in etcd.
+    """Creates many namespaces with quotas, bindings and shoots, and deletes them again.
+
+    Only their spending may remain in etcd.
 
     There are 10 quotas, and the binding of each namespace names two of them.
     """

@@ -92,8 +92,9 @@ def _base64(text: str) -> str:
 
 
 async def backup_is_restored(bounds: Bounds) -> None:
-    """A backup is restored with `etcdctl snapshot restore` while replicas and clients are running. Revisions
-    decrease.
+    """A backup is restored with `etcdctl snapshot restore` while replicas and clients are running.
+
+    This makes etcd's revision decrease.
     """
     await _restored(bounds, _save_by_etcdctl, _restore_by_etcdctl)
 

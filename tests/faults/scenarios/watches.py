@@ -16,8 +16,9 @@ from tests.helpers.waiting import until
 
 
 async def informers_miss_nothing(bounds: Bounds) -> None:
-    """Replicas are restarted one after the other, and etcd is compacted each time. Informers disconnect, resume
-    and read slowly.
+    """Replicas are restarted one after the other, and etcd is compacted each time.
+
+    Meanwhile, informers disconnect, resume and read slowly.
     """
     rng = random.Random(bounds.seed)
     async with (

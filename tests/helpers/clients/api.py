@@ -127,8 +127,9 @@ class Api:
         return await self.request("POST", path_of(obj), obj, params=params)
 
     async def have(self, *objects: Object) -> None:
-        """Creates the objects that a test depends on, and waits until the quotas' namespace selectors have
-        taken effect.
+        """Creates the objects that a test depends on.
+
+        It waits until the quotas' namespace selectors have taken effect.
         """
         for obj in objects:
             answer = await self.create(obj)

@@ -18,8 +18,9 @@ async def burst(
     *,
     answered: Callable[[int], None] = lambda _count: None,
 ) -> dict[str, Answer | Exception]:
-    """Creates `objects` concurrently. The clients are spread over `apis`, and each sends one request at a
-    time.
+    """Creates `objects` concurrently.
+
+    The clients are spread over `apis`, and each sends one request at a time.
 
     Returns the responses keyed by object name. If a request got no response because the server died, its
     entry is the exception. After each response, `answered` is called with the number of responses so far.

@@ -1,4 +1,6 @@
-"""Reads and writes sample stores. Each released format has a folder with three files:
+"""Reads and writes sample stores.
+
+Each released format has a folder with three files:
 
 store.jsonl     every key in etcd, with its value exactly as that release stored it
 export.jsonl    the output of that release's `quotaapi export`

@@ -1,5 +1,6 @@
-"""A fake kube-apiserver with just the features that a meter needs: in-memory objects, lists, watches and
-validating webhooks.
+"""A fake kube-apiserver with just the features that a meter needs.
+
+It has in-memory objects, lists, watches and validating webhooks.
 
 The tests in `tests/helpers/meter/metering_suite.py` also run against a real kube-apiserver, in
 `tests/e2e/meter/test_shared_suites.py`. That keeps this fake accurate, so don't add behaviour here that those tests

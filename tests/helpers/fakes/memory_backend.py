@@ -65,8 +65,9 @@ class MemoryBackend:
         await self._notify()
 
     async def move_on(self, revisions: int = 1) -> None:
-        """Simulates writes by another application that shares etcd. They increase the revision but produce no
-        events.
+        """Simulates writes by another application that shares etcd.
+
+        They increase the revision but produce no events.
         """
         self.revision += revisions
 

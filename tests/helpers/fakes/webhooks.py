@@ -117,8 +117,9 @@ class WebhookServer(ThreadingHTTPServer):
         return {"url": f"https://127.0.0.1:{self.server_port}{path}", "caBundle": self.ca_bundle}
 
     def webhook(self, name: str, script: Script, **fields: object) -> Object:
-        """Serves `script` at `/name`, and returns a webhook for all operations on Shoots. `fields` override
-        its defaults.
+        """Serves `script` at `/name`, and returns a webhook for all operations on Shoots.
+
+        `fields` override the webhook's defaults.
         """
         return {
             "name": name,

@@ -22,8 +22,9 @@ def view_of(quota: Object) -> QuotaView:
 
 
 class Department:
-    """Stored quotas, of which only the user `department-admin` may divide any, and only `auditor` may read
-    their usage.
+    """A set of stored quotas with fixed permissions.
+
+    Only the user `department-admin` may divide any of them, and only `auditor` may read their usage.
     """
 
     def __init__(self, *stored: Object) -> None:

@@ -84,8 +84,9 @@ class InMemoryServer:
         await rest.update(USER, namespace, name, Decoded(versioned), WRITE)
 
     async def _decide(self, request: Object, *, exists: bool) -> None:
-        """Stores the status of a QuotaRequest, creating it if needed. If the status is refused, a new one is
-        deleted again.
+        """Stores the status of a QuotaRequest, creating the request if needed.
+
+        If the status is refused, a newly created request is deleted again.
         """
         rest = self._served[QUOTA_REQUEST.plural]
         metadata = request["metadata"]

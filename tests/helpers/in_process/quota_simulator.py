@@ -45,8 +45,9 @@ from tests.helpers.objects.object_writes import object_write
 
 
 class QuotaSimulator:
-    """Simulates quota admission one write at a time, and checks that every transaction has the right guards
-    and locks.
+    """Simulates quota admission one write at a time.
+
+    It checks that every transaction has the right guards and locks.
     """
 
     def __init__(self, kinds: ChargedKinds = CHARGED_KINDS) -> None:

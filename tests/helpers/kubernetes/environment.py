@@ -144,8 +144,10 @@ def _discovered(cluster: RealCluster) -> bool:
 
 
 def _aggregated(cluster: RealCluster) -> bool:
-    """A controller aggregates the registered roles into those of the cluster one by one. Until then, a role's
-    rules are null.
+    """Reports whether the roles `view`, `edit` and `admin` all have rules for this API group.
+
+    A controller aggregates the registered roles into the cluster's roles one by one. Until then, a role's rules are
+    null.
     """
     found = (cluster.get("clusterrole", role)["rules"] or () for role in ("view", "edit", "admin"))
     return all(any(GROUP in rule.get("apiGroups", ()) for rule in rules) for rules in found)

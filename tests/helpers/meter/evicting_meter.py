@@ -145,8 +145,9 @@ class EvictingMeter:
         self.clock.set(self.clock.now + timedelta(seconds=seconds))
 
     async def run_for(self, seconds: float) -> None:
-        """Runs an eviction round now, and another every `STEP_SECONDS` of simulated time until `seconds` have
-        passed.
+        """Runs eviction rounds until `seconds` of simulated time have passed.
+
+        One round runs now, and another every `STEP_SECONDS`.
         """
         await self._evictor.run_round()
         while seconds > 0:

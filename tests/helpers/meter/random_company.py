@@ -1,5 +1,6 @@
-"""Simulates a company's cluster by randomly creating, changing and deleting workloads, quotas, namespaces and
-prices.
+"""Simulates a company's cluster.
+
+It randomly creates, changes and deletes workloads, quotas, namespaces and prices.
 
 The pool of names is small, so that names are often reused. The methods don't report whether their requests
 succeeded, because a server may be killed at any moment. Call `RandomCompany.look` to find out which objects

@@ -1,5 +1,6 @@
-"""An independent model that computes the bill and budgets that a server must report, from the API objects
-that exist over time.
+"""An independent model of the bill and budgets that a server must report.
+
+It computes them from the API objects that exist over time.
 
 The model imports nothing from the server and never reads the server's ledgers. It applies the documented
 rules using exact fractions. A namespace's spending for a day is rounded down once, to billionths, and is
@@ -100,8 +101,9 @@ class _Correction(NamedTuple):
 
 
 class SpendingOracle:
-    """Tracks the expected spending. Call `observe` after every change to the cluster, and `advance` when time
-    passes.
+    """Tracks the expected spending.
+
+    Call `observe` after every change to the cluster, and `advance` when time passes.
     """
 
     def __init__(self, start: datetime) -> None:
@@ -182,8 +184,9 @@ class SpendingOracle:
         return total([self.days[account, day].spent, *(share[0] for share in shares if share)])
 
     def bill(self, group_by: str, quota: str = "") -> dict[Row, Amounts]:
-        """Returns the rows of the bill for all days. If `quota` is given, only spending attributed to it is
-        included.
+        """Returns the rows of the bill for all days.
+
+        If `quota` is given, only spending attributed to it is included.
         """
         rows: dict[Row, Amounts] = defaultdict(dict)
         lines = {(account, day, ""): (found.spent, found.owners) for (account, day), found in self.days.items()}

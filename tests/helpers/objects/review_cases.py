@@ -144,8 +144,10 @@ class Trial:
 
 
 async def try_largest(api: Api, shoot: Object, status: Object) -> list[Trial]:
-    """Whether the largest number of machines is admitted, and the next one refused. Without a largest number, whether
-    some numbers are refused."""
+    """Tests whether the largest number of machines is admitted, and the next one is refused.
+
+    If there is no largest number, it tests whether a few sample numbers are refused.
+    """
     trials = []
     for group, worker in enumerate(status.get("workers", ())):
         largest = worker.get("largestAutoScalerMax")

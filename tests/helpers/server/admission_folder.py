@@ -27,8 +27,9 @@ class AdmissionFolder:
         new.replace(self.path / "objects.json")
 
     def load(self, server: ServerProcess, *objects: Mapping[str, Any]) -> None:
-        """Replaces all manifests and waits until the server has loaded them. Raises ManifestError if they are
-        invalid.
+        """Replaces all manifests and waits until the server has loaded them.
+
+        Raises ManifestError if they are invalid.
         """
         self.write(*objects)
         content = FolderContent.read(self.path)

@@ -1,5 +1,6 @@
-"""Finds memory leaks by searching a running server's heap for a word, such as the name of a deleted
-namespace.
+"""Finds memory leaks by searching a running server's heap for a word.
+
+For example, the word can be the name of a deleted namespace.
 
 When run as a program, this module starts a server as `set_clock.py` does. It takes one extra first argument,
 which is the file used to communicate with the test.

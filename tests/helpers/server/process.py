@@ -90,8 +90,9 @@ class ServerProcess:
         return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
 
     def start(self) -> None:
-        """Starts the server and waits until it is ready. On a timeout, raises an error that includes the
-        server's log.
+        """Starts the server and waits until it is ready.
+
+        On a timeout, it raises an error that includes the server's log.
         """
         assert self._process is None, "it runs already"
         self.launch()
@@ -147,8 +148,9 @@ class ServerProcess:
         return self.end(signal.SIGTERM)
 
     def end(self, signum: signal.Signals) -> int:
-        """Sends a signal and returns the exit code. If the process doesn't exit in time, kills it and fails
-        the test.
+        """Sends a signal and returns the exit code.
+
+        If the process doesn't exit in time, it is killed and the test fails.
         """
         process = self._process
         self._process = None
@@ -169,8 +171,9 @@ class ServerProcess:
         return context
 
     def client(self, *, connections: int = 100) -> aiohttp.ClientSession:
-        """Returns a session that is authenticated as the admin and takes server-relative paths. Use it in
-        `async with`.
+        """Returns a session that is authenticated as the admin and takes server-relative paths.
+
+        Use it in `async with`.
         """
         return aiohttp.ClientSession(
             self.url,

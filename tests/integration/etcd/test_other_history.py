@@ -21,8 +21,7 @@ pytestmark = pytest.mark.integration
 async def two_histories(
     etcd: EtcdProcess, directory: Path
 ) -> AsyncIterator[tuple[EtcdStack, EtcdStack, Callable[[], None]]]:
-    """Two etcds, and a function after whose call the first stack is connected to the second
-    etcd."""
+    """Yields stacks for two etcds, and a function that connects the first stack to the second etcd."""
     second = EtcdProcess(directory / "second")
     try:
         second.start()
@@ -114,8 +113,10 @@ async def test_a_watch_does_not_start_if_etcd_was_restored_after_the_load(
 
 
 async def test_a_watch_does_not_resume_if_etcd_was_restored(own_etcd: EtcdProcess, tmp_path: Path) -> None:
-    """The restored etcd has a later revision and the same cluster ID, as it may have after
-    `etcdctl snapshot restore`, so neither reveals the restore."""
+    """Neither the revision nor the cluster ID reveals the restore.
+
+    The restored etcd has a later revision and the same cluster ID, as it may have after `etcdctl snapshot restore`.
+    """
     async with two_histories(own_etcd, tmp_path) as (stack, other, restore):
         seen = await stack.commits.commit(create("key"))
         events = stack.store.events(seen.revision - 1)

@@ -19,8 +19,9 @@ LONG_DELETED = {"deletionTimestamp": "2020-01-01T00:00:00Z", "deletionGracePerio
 
 
 class RacedCluster(FakeKubeApiserver):
-    """Runs `before_read` whenever the meter reads a single pod, which is between its read and its write of the
-    claim.
+    """Runs `before_read` whenever the meter reads a single pod.
+
+    That happens after the meter has read the claim, and before it writes the claim.
     """
 
     before_read: Callable[[], Awaitable[None]] | None = None

@@ -37,8 +37,9 @@ READING: Object = {"charges": [{"metrics": "{'example.com/seats': 1}"}]}
 
 
 class SlowCluster(FakeKubeApiserver):
-    """Does not answer reads of pods in the `stalled` namespaces, so a `READING` Meter cannot charge what exists
-    there.
+    """A cluster that doesn't answer reads of pods in the `stalled` namespaces.
+
+    As a result, a `READING` Meter cannot charge the objects that exist there.
     """
 
     def __init__(self, directory: Path) -> None:

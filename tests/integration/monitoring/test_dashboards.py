@@ -60,8 +60,9 @@ MOMENTARY = ("workqueue_depth",)
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def prometheus(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Prometheus]:
-    """It has scraped a server and a meter under load. Queries see the last successful scrape: a slow one would
-    hide all series.
+    """A Prometheus that has scraped a server and a meter under load.
+
+    Queries see the last successful scrape, because a slow one would hide all series.
     """
     directory = tmp_path_factory.mktemp("monitoring")
     async with AsyncExitStack() as ending:

@@ -81,8 +81,10 @@ async def test_a_limit_range_does_not_hide_the_quotas(world: Api) -> None:
 @pytest.mark.timeout(3600)
 @pytest.mark.usefixtures("verified")
 async def test_they_agree_at_every_revision_under_concurrent_writers(world: Api) -> None:
-    """Reviews run while others write. Before a comparison the writers pause. A review that is older than their last
-    write is repeated."""
+    """Reviews run while other clients write.
+
+    The writers pause before a comparison. A review that is older than their last write is repeated.
+    """
     cases = Cases(Random(2), NAMES)
     outcomes = Counter[str]()
 
@@ -135,7 +137,9 @@ async def writing(api: Api) -> AsyncIterator[Sequence[asyncio.Lock]]:
 
 
 async def is_current(api: Api, version: str) -> bool:
-    """Whether no balance and no limit has changed since `version`. Every binding that is charged has a quota of scope
-    `secret`, which contains its balance."""
+    """Reports whether all balances and limits are unchanged since `version`.
+
+    Every binding that is charged has a quota of scope `secret`, which contains its balance.
+    """
     versions = [int(quota["metadata"]["resourceVersion"]) for quota in await api.items("Quota")]
     return max(versions) <= int(version)

@@ -97,8 +97,9 @@ async def test_new_prices_are_charged_at_once_and_exactly_under_load(tmp_path: P
 async def test_new_prices_beyond_the_limit_are_charged_in_bounded_transactions_and_admit_nobody(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    """After a price increase, existing shoots are charged even beyond the limit, but new ones are refused. The
-    verification distinguishes the two.
+    """After a price increase, existing shoots are charged even beyond the limit, but new ones are refused.
+
+    The verification distinguishes the two cases.
     """
     dearer = {**MACHINES, "small": {"cpu": "3", "gpu": "0", "memory": "8Gi"}}
     with (

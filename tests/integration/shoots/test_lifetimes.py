@@ -52,8 +52,9 @@ def revision_of(obj: Object) -> int:
 async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge_returns_with_them(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    """A new leader deletes at once what has expired before its term. A shoot with a finalizer stays, and stays
-    charged.
+    """A new leader immediately deletes the shoots that expired before its term.
+
+    A shoot with a finalizer stays, and stays charged.
     """
     folder = AdmissionFolder(tmp_path / "admission")
     deletes = [a_rule(operations=["DELETE"])]

@@ -1,5 +1,6 @@
-"""The web UI shows the server's bill: with namespaces that have no quota, with corrections, and within a
-person's rights.
+"""The web UI shows the server's bill.
+
+It includes corrections and namespaces that have no quota, and it respects the user's permissions.
 
 The server's clock stands at midnight on 11 December 2090. For ten days, each namespace has paid its `HOURLY` cost.
 """

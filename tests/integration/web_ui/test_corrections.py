@@ -1,5 +1,6 @@
-"""The form that corrects the bill. The namespace vision has spent 3 EUR and 2 GiB per hour from 1 to 10
-December 2090.
+"""The form that corrects the bill.
+
+The namespace vision has spent 3 EUR and 2 GiB per hour from 1 to 10 December 2090.
 """
 
 from collections.abc import Iterator

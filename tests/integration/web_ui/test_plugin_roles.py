@@ -1,5 +1,6 @@
-"""The plugin with the shipped roles: for a team member, and for an administrator without rights in the team's
-namespace.
+"""The plugin with the shipped roles.
+
+It is tested as a team member, and as an administrator without rights in the team's namespace.
 """
 
 from collections.abc import Callable

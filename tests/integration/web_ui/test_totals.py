@@ -80,8 +80,9 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 
 
 def kind_of_screen(url: str) -> tuple[object, ...] | None:
-    """Returns the same value for addresses that differ only in names, sort order or period. It is None for
-    forms and files.
+    """Returns the same value for addresses that differ only in names, sort order or period.
+
+    The value is None for forms and files.
     """
     address = urlsplit(url)
     query = dict(parse_qsl(address.query, keep_blank_values=True))

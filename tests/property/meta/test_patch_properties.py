@@ -77,8 +77,11 @@ def test_patches_in_a_row_are_one_patch(target: Any, first: Any, second: Any) ->
 
 
 def fit(first: Any, second: Any) -> bool:
-    """No patch can say that an object takes the place of whatever is there: so it must not be that
-    the first puts a list or scalar where the second has an object."""
+    """Reports whether two merge patches can be combined into one.
+
+    No patch can say that an object replaces whatever is there. So the first patch must not put a list or a scalar where
+    the second has an object.
+    """
     if not isinstance(second, dict):
         return True
     return isinstance(first, dict) and all(fit(first[key], item) for key, item in second.items() if key in first)

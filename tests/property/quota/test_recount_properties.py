@@ -1,5 +1,7 @@
-"""A recount against the verifier, which shares no accounting with it: they agree on what is wrong,
-and nothing is left after the repairs."""
+"""Compares a recount with the verifier, which shares no accounting code with it.
+
+They must agree on what is wrong, and nothing may be wrong after the repairs.
+"""
 
 from dataclasses import replace
 

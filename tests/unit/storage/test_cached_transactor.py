@@ -75,8 +75,7 @@ async def test_a_conflict_with_a_deleted_key_replaces_an_earlier_write() -> None
 
 
 async def test_a_conflict_does_not_hide_a_later_event() -> None:
-    """The key was absent at the failed compare, and exists again in the cache before the answer is
-    read."""
+    """The key was absent at the failed compare, but is back in the cache before the answer is read."""
     backend = MemoryBackend()
     first = await backend.commit(creating(KEY))
 
