@@ -83,10 +83,10 @@ class ThreadOffload:
     async def run(self, size: int, function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Runs a function in a thread and returns its result.
 
-        Raises ConnectionError if the pool has been closed.
-
         Until the function returns, `size` bytes count towards the memory limit for large requests. This
         method doesn't enforce that limit. Only `begin` does.
+
+        Raises ConnectionError if the pool has been closed.
         """
         with self.count_waiting(size):
             async with self._free_threads:

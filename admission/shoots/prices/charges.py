@@ -72,14 +72,14 @@ def charge(
 ) -> ShootCharge:
     """Computes the amounts that a shoot counts against quotas.
 
-    Raises TypesNotOffered if it uses machine or volume types that aren't available.
-
     Prices normally come from `profile`, which is None if the CloudProfile has been deleted.
 
     An existing shoot also has `stored_prices`, the prices at which it was admitted. It can keep using the
     types that are listed there, even if the profile has since removed them or marked them as not usable. A
     removed type is charged at its stored price. With `as_admitted`, every type that has a stored price is
     charged at that price.
+
+    Raises TypesNotOffered if the shoot uses machine or volume types that aren't available.
     """
     demand = demand_of(shoot)
     pricing = Pricing(demand, _lists(profile), stored_prices, as_admitted=as_admitted)

@@ -36,9 +36,9 @@ def with_timeout(inner: Handler, limit_seconds: float) -> Handler:
 def _chosen(exchange: Exchange, limit_seconds: float) -> float:
     """Returns the shorter of the client's timeout and the server's.
 
-    Raises a 400 error for an invalid duration.
-
     Zero and negative durations are ignored, as in kube-apiserver.
+
+    Raises a 400 error for an invalid duration.
     """
     text = exchange.info.query
     if "timeout" not in text and "%" not in text:

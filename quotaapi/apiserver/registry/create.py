@@ -184,10 +184,10 @@ async def _store(store: StoreOptions, key: str, attributes: CreateAttributes) ->
 async def complete(store: StoreOptions, new: NewObject) -> CreateAttributes:
     """Runs mutating admission, defaulting and validation on a new object.
 
-    Raises StatusError if the object is invalid.
-
     Returns the attributes that describe the request to the remaining admission steps. Use them instead of
     `new.attributes`, because a webhook might have changed the object's name.
+
+    Raises StatusError if the object is invalid.
     """
     attributes = new.attributes
     await store.mutate(attributes)

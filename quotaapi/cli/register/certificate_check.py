@@ -41,9 +41,9 @@ def check_bundle(pem: bytes, name: str, source: str) -> None:
 def check_chain(chain: bytes, bundle: bytes, name: str, source: str, now: datetime) -> None:
     """Checks that a PEM serving certificate is valid for `name` and trusted by `bundle`.
 
-    Raises RejectedCertificate if it isn't.
-
     `chain` contains the certificate, followed by any intermediate CAs.
+
+    Raises RejectedCertificate if the check fails.
     """
     try:
         found = ServerCertificate.all_of(chain)

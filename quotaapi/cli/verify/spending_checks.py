@@ -154,7 +154,7 @@ def _check_time_of_total(step: Step, key: str, own: StoredSpending, findings: Fi
     """Checks that a namespace's spending and the quota's total spending were brought up to the same time.
 
     Otherwise, the total would no longer equal the sum over the namespaces. The check only applies if this
-    revision changes the namespace's usage of the quota.
+    revision changes the namespace's usage of the quota. The namespace's spending is stored in its QuotaUsage.
     """
     old = step.before(key)
     usage = old or step.after(key)

@@ -58,10 +58,10 @@ class Price:
     def charged(self, limited: Container[str]) -> Usage:
         """Returns the amounts that count against limits.
 
-        Raises Unpriceable if there are too many for one claim.
-
         If the object's author chose a metric's name, that metric is only included if a quota limits it.
         `limited` contains the canonical names of the metrics that quotas limit.
+
+        Raises Unpriceable if there are too many metrics for one claim.
         """
         usage = self.counted(limited)
         if len(usage) > MAX_CLAIMED_METRICS:

@@ -115,7 +115,7 @@ class Filters:
         return [self.choice(label_title(name.removeprefix(LABEL_PREFIX)), name, current) for name in groupings]
 
     def trail(self) -> list[Choice]:
-        """Returns the breadcrumbs that lead to the current table.
+        """Returns the breadcrumbs.
 
         The first is "All". It is followed by one link for each active filter, from widest to narrowest.
 

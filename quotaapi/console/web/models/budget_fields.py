@@ -24,10 +24,10 @@ def budget_form(spec: ReadOnlyObject) -> dict[str, str]:
 def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
     """Applies the form's budget fields to a quota's spec, and returns the new spec.
 
-    Raises ConsoleError for invalid input.
-
     If a field is empty, its amount or setting is removed from the budget. If the form has no field for an
     amount or a setting, that value is kept.
+
+    Raises ConsoleError for invalid input.
     """
     amounts = dict(budget_metrics(spec))
     amounts |= {key[len(_AMOUNTS) : -1]: form[key] for key in form if key.startswith(_AMOUNTS)}
