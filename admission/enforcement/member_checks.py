@@ -32,6 +32,12 @@ def member_namespaces(
         message = f"one of the quota's namespaces is not metered in {named_clusters(unmetered)}: {_see(unmetered)}"
         # These members may charge the namespace. They needn't have claims, because an unmetered namespace gets none.
         yield Verdict("False", "NamespacesNotMetered", message)
+    if unlisted := metering.able_to_charge(quota_key(quota), namespaces, meter, meter.with_unlisted_findings):
+        message = (
+            f"more namespaces in {named_clusters(unlisted)} bypass their quotas than can be listed, "
+            f"so this quota may be affected too: {_see(unlisted)}"
+        )
+        yield Verdict("Unknown", "NamespacesNotMetered", message)
     if failing_open := clusters_with(NamespaceReason.FAILS_OPEN):
         message = f"a namespace in {named_clusters(failing_open)} admits all API requests during an outage"
         yield Verdict("True", NamespaceReason.FAILS_OPEN.value, message)

@@ -12,6 +12,7 @@ from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metr
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, excluded_namespaces
+from apis.garden.v1beta1.metering.member_namespaces import may_omit_bypasses
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.metering.meter_status import (
     EMERGENCY_SWITCH,
@@ -76,6 +77,7 @@ class MeterState:
         self.device_class_metrics = _device_class_metrics(shared)
         self.uncounted = _uncounted(shared)
         self.member_findings = _member_findings(shared)
+        self.with_unlisted_findings = {report.cluster for report in shared if may_omit_bypasses(report.namespaces)}
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
         # Without any report, the Meter is unready even if its status hasn't caught up yet.

@@ -7,6 +7,7 @@ import pytest
 from admission.enforcement.condition import judge
 from admission.enforcement.metering import Metering, MeterState
 from admission.enforcement.verdict import Verdict
+from apis.garden.v1beta1.metering.member_namespaces import MAX_LISTED
 from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
@@ -57,6 +58,17 @@ def test_a_label_that_differs_in_its_own_namespace_always_shows() -> None:
 
     assert "west" in judged(status, "maps").message
     assert judged(status, "maps", "west").status == "False"
+
+
+@pytest.mark.parametrize(
+    ("count", "reason", "enforced"),
+    [(MAX_LISTED, "NotMetered", "Unknown"), (MAX_LISTED - 1, "NotMetered", "True"), (MAX_LISTED, "FailsOpen", "True")],
+)
+def test_a_full_list_of_mistakes_may_leave_out_the_quotas_namespace(count: int, reason: str, enforced: str) -> None:
+    listed = [{"name": f"maps-{number}", "chargedTo": "maps", "reason": reason} for number in range(count)]
+
+    assert judged({"namespaces": listed}, "*").status == enforced
+    assert judged({"namespaces": listed}, "maps").status == "True"
 
 
 def test_it_cannot_choose_the_labels_of_an_uncounted_namespace() -> None:

@@ -1,5 +1,6 @@
 """The field `status.namespaces` of a MeteredCluster, in which a member reports what the hub can't see for itself."""
 
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -53,3 +54,9 @@ MEMBER_NAMESPACES: Final = ListOf(
 def namespaces_condition(cluster: object) -> Object:
     """Returns a MeteredCluster's condition `NamespacesMatch`, which is empty unless the cluster is a member."""
     return find_condition(at(cluster, "status"), NAMESPACES_MATCH) or {}
+
+
+def may_omit_bypasses(findings: Sequence[object]) -> bool:
+    """Reports whether a member's list is full of namespaces that bypass their quotas, so that there may be more."""
+    bypasses = (NamespaceReason.LABELS_DIFFER, NamespaceReason.NOT_METERED)
+    return len(findings) >= MAX_LISTED and at(findings[-1], "reason") in bypasses
