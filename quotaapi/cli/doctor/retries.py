@@ -6,7 +6,7 @@ from typing import Final
 
 from apis.garden.v1beta1.quotas.refusal_causes import objections_of, shortages_of
 from apis.meta.unstructured import own_namespace
-from quotaapi.console.plugin.why.backoff import Backoff, read_backoffs
+from quotaapi.console.plugin.why.backoff import Backoff, find_backoffs
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError, Refused
 
@@ -32,7 +32,7 @@ async def read_retries(client: KubeClient) -> Retries:
     retries = Retries()
     try:
         async with asyncio.timeout(_TIMEOUT_SECONDS):
-            for backoff in await read_backoffs(client):
+            async for backoff in find_backoffs(client):
                 await _try(client, backoff, retries)
     except TimeoutError:
         retries.error = f"the check stopped after {_TIMEOUT_SECONDS} seconds"

@@ -8,7 +8,7 @@ its cause still exists, so callers find that out with a dry run.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable
 from typing import Final, NamedTuple
 
 from apis.meta.unstructured import at, find_condition, list_at, own_namespace, text_at
@@ -53,18 +53,23 @@ def wake_command(namespace: str, backoffs: Iterable[Backoff]) -> str:
     return f'kubectl -n {namespace} annotate --overwrite {names} woken="$(date +%s)"'
 
 
-async def read_backoffs(client: KubeClient, namespace: str = "") -> list[Backoff]:
-    """Returns the waiting controllers in a namespace, or in all of them. Raises KubeError."""
+async def read_backoffs(client: KubeClient, namespace: str) -> list[Backoff]:
+    """Returns the waiting controllers in a namespace. Raises KubeError."""
+    return [backoff async for backoff in find_backoffs(client, namespace)]
+
+
+async def find_backoffs(client: KubeClient, namespace: str = "") -> AsyncIterator[Backoff]:
+    """Yields the waiting controllers in a namespace, or in all of them, as it finds them. Raises KubeError."""
     failures, _ = await list_all(client, _EVENTS.path(namespace), {"fieldSelector": "reason=FailedCreate"}, _subject)
     uids_by_path: defaultdict[str, set[str]] = defaultdict(set)
     for path, uid in filter(None, failures):
         uids_by_path[path].add(uid)
-    backoffs = []
     for path, uids in sorted(uids_by_path.items()):
         controllers, _ = await list_all(client, path, {}, lambda obj: obj if _lacks_pods(obj) else {})
         failed = [controller for controller in controllers if text_at(controller, "metadata", "uid") in uids]
-        backoffs += [Backoff(controller, await _next_objects(client, controller)) for controller in failed]
-    return [backoff for backoff in backoffs if backoff.next_objects]
+        for controller in failed:
+            if next_objects := await _next_objects(client, controller):
+                yield Backoff(controller, next_objects)
 
 
 def _subject(event: Object) -> tuple[str, str] | None:
