@@ -28,9 +28,9 @@ from quotaapi.cli.observe.summary import SUMMARY_QUERY, print_summary
 from quotaapi.cli.parser import CommandParser
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
 from quotaapi.console.model.suggestions import SuggestionQuery
+from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.suggest import read_suggestions
-from quotaapi.console.plugin.words import counted
+from quotaapi.console.plugin.usage.suggest import read_suggestions
 from quotaapi.console.readers.usage_reports import read_usage
 from quotaapi.console.text.display import time_words
 from quotaapi.controllers.manager import run_controllers, start_serving

@@ -10,9 +10,9 @@ from apis.meta.types.units import ZERO
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.console.model.periods import HOURS_PER_MONTH
 from quotaapi.console.model.usage_values import UsageReport
-from quotaapi.console.plugin.ranking import Consumer, amount_column, pending_summary
-from quotaapi.console.plugin.top import of_groups
-from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.usage.ranking import Consumer, amount_column, pending_summary
+from quotaapi.console.plugin.usage.top import of_groups
 from quotaapi.console.readers.usage_reports import UsageQuery
 
 SUMMARY_QUERY: Final = UsageQuery(sort_by=COST, limit=10)

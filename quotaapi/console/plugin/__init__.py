@@ -1,12 +1,14 @@
 """The kubectl plugin `kubectl quota`, for team members and administrators.
 
-Its flags are in `quotaapi.cli`. These modules implement the commands:
+Its command line is in `quotaapi.cli.kubectl_quota`. This package implements the commands:
 
-    quotas         overview, remaining, quota_summary, quota_details, tree, eviction_table, suggest
-    usage          top, top_objects, ranking
-    refusals       why, refusals
-    the bill       report, unused, correction
-    requests       requests, request_view, confirmation
-    Shoots         expiry
-    all commands   session, scope, view, gauges, words, completion
+    quotas/           show
+    usage/            top, suggest
+    why/              why
+    refusals          refusals
+    bill/             report, correct
+    quota_requests/   request, requests, approve, deny
+    expiry            expiring, extend
+
+They all read through `session` and `scope`, and print through `output`. `completion` looks up names for the shell.
 """

@@ -29,7 +29,7 @@ async def names(session: Session, metavar: str) -> list[str]:
         return await (_usage_groupings if metavar == "GROUP" else _bill_groupings)(session)
     quotas = await chosen_quotas(session)
     if metavar == "REQUEST":
-        from quotaapi.console.plugin.requests import read_requests  # Slow to import, and rarely needed.
+        from quotaapi.console.plugin.quota_requests.requests import read_requests  # Slow to import, and rarely needed.
 
         return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
     applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()

@@ -22,12 +22,12 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row, once_each
 from quotaapi.console.model.lifetime_extension import Bound, bounds_of
-from quotaapi.console.plugin.overview import no_access
-from quotaapi.console.plugin.requests import read_requests
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.output.words import at_most, counted, time_left
+from quotaapi.console.plugin.quota_requests.requests import read_requests
+from quotaapi.console.plugin.quotas.overview import no_access
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages, warn_of_unread
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import View
-from quotaapi.console.plugin.words import at_most, counted, time_left
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.text.display import time_words
 from quotaapi.console.text.names import full_name

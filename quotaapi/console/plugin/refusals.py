@@ -9,8 +9,8 @@ from apis.garden.v1beta1.reports.refusal import KEPT_DAYS
 from apis.meta.table import age
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.periods import DayRange
+from quotaapi.console.plugin.output.view import GAP, Row, View, note
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import GAP, Row, View, note
 from quotaapi.console.readers.quota_reader import QuotaKey
 from quotaapi.console.readers.refusals import OTHER_WORKLOADS, Refusal, RefusalQuery, read_refusals
 from quotaapi.console.text.names import metric_word

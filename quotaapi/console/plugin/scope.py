@@ -15,9 +15,9 @@ from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.model.report_values import partial_note, scope_words
 from quotaapi.console.model.usage_values import UsageReport
+from quotaapi.console.plugin.output.view import note
+from quotaapi.console.plugin.output.words import suggestion
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import note
-from quotaapi.console.plugin.words import suggestion
 from quotaapi.console.readers.bills import BillQuery, read_bill, read_quota_bills
 from quotaapi.console.readers.quota_reader import QuotaKey, quota_in_report
 from quotaapi.console.readers.usage_reports import UsageQuery, read_quota_usages, read_usage

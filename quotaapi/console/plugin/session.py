@@ -11,7 +11,7 @@ from apis.meta.clock import Clock, utc_now
 from apis.meta.values import Object
 from quotaapi.console.client.calls import call, if_readable, path_of
 from quotaapi.console.client.reads import Listing, ListRead, Read
-from quotaapi.console.plugin.view import note
+from quotaapi.console.plugin.output.view import note
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import NotFound
 from quotaapi.kube.kube_api import KubeResponse

@@ -10,7 +10,7 @@ import pytest
 
 from quotaapi import __version__
 from quotaapi.cli.kubectl_quota import main
-from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT, MAY_NOT_FIT
+from quotaapi.cli.kubectl_quota.commands import DOES_NOT_FIT, MAY_NOT_FIT
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.applications import (

@@ -20,7 +20,7 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, find_condition, list_at
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
-from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT, MAY_NOT_FIT
+from quotaapi.cli.kubectl_quota.commands import DOES_NOT_FIT, MAY_NOT_FIT
 from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import assert_exact, current_revision

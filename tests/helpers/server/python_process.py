@@ -33,7 +33,7 @@ _IMPORTS = {
     "join": ("quotaapi.cli.join.command",),
     "ui": ("quotaapi.cli.ui_server",),
     "quotaapi.cli.kubectl_quota": (
-        "quotaapi.cli.kubectl_quota_commands",
+        "quotaapi.cli.kubectl_quota.commands",
         "quotaapi.console.plugin.why.file_review",
         "admission.charged_kinds",
     ),

@@ -22,7 +22,7 @@ from kubernetes.aio.client import ApiClient
 from apis.meta.encoding.codec import decode_json
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main
-from quotaapi.cli.kubectl_quota_completion import main as complete
+from quotaapi.cli.kubectl_quota.completion import main as complete
 from tests.helpers.clients.api import have, path_of
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd

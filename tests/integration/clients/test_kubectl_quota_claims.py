@@ -9,7 +9,7 @@ import pytest
 from apis.meta.encoding.codec import decode_json, encode_yaml
 from apis.meta.values import Object
 from quotaapi.cli.kubectl_quota import main
-from quotaapi.cli.kubectl_quota_commands import DOES_NOT_FIT
+from quotaapi.cli.kubectl_quota.commands import DOES_NOT_FIT
 from tests.helpers.clients.api import have
 from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
 from tests.helpers.server.process import ServerProcess

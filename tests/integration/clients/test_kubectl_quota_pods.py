@@ -14,8 +14,8 @@ from apis.meta.encoding.codec import encode_yaml
 from apis.meta.values import Object
 from quotaapi import __version__
 from quotaapi.cli.kubectl_quota import main
-from quotaapi.cli.kubectl_quota_flags import parse
-from quotaapi.cli.kubectl_quota_help import COMMANDS
+from quotaapi.cli.kubectl_quota.flags import parse
+from quotaapi.cli.kubectl_quota.help import COMMANDS
 from tests.helpers.clients.api import have
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_meter, a_pod, a_quota

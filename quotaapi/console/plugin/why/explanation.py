@@ -12,11 +12,11 @@ from apis.meta.types.quantity import nanos_of, text_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import Object
 from quotaapi.console.client.error_messages import objections
-from quotaapi.console.plugin.view import Row, View
+from quotaapi.console.plugin.output.view import Row, View
+from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.plugin.why.backoff import LONGEST_WAIT
 from quotaapi.console.plugin.why.shortages import metric_row, shortage_text
 from quotaapi.console.plugin.why.verdict import EXCEEDED_QUOTA
-from quotaapi.console.plugin.words import counted
 from quotaapi.console.text.display import time_words
 from quotaapi.console.text.names import metric_word
 

@@ -6,7 +6,7 @@ from apis.garden.v1beta1.common.amounts import in_one_unit, money_text
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, Shortage
 from apis.meta.types.quantity import Quantity, nanos_of, text_of
-from quotaapi.console.plugin.view import Row
+from quotaapi.console.plugin.output.view import Row
 from quotaapi.console.text.names import metric_word
 
 

@@ -13,6 +13,7 @@ from admission.quota.model.usage import Usage
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_readable
+from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.plugin.why import workloads
 from quotaapi.console.plugin.why.backoff import read_backoffs, wake_command
 from quotaapi.console.plugin.why.existing import ClaimKey, active_pods, claims_of, kept_pods
@@ -21,7 +22,6 @@ from quotaapi.console.plugin.why.manifest import name_of, title_of
 from quotaapi.console.plugin.why.needs import Doubt, Need, Timing, rollout_surge, summed, times
 from quotaapi.console.plugin.why.pricing import Price, Pricing, is_custom
 from quotaapi.console.plugin.why.workloads import instance_of, number_at
-from quotaapi.console.plugin.words import counted
 
 _AUTOSCALERS: Final = ResourceType("autoscaling/v2", "horizontalpodautoscalers")
 _VOLUME_CLAIM: Final = "PersistentVolumeClaim"

@@ -6,8 +6,8 @@ from datetime import timedelta
 import pytest
 
 from apis.meta.types.times import format_rfc3339
-from quotaapi.console.plugin import overview
-from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.quotas import overview
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.eviction import pod_api

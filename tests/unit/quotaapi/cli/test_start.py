@@ -19,7 +19,7 @@ HEAVY = {"admission", "aiohttp", "cryptography", "etcd3", "jinja2", "kubernetes"
     "command",
     [
         "quotaapi.cli.kubectl_quota --version",
-        "quotaapi.cli.kubectl_quota_completion top --s",
+        "quotaapi.cli.kubectl_quota.completion top --s",
         "quotaapi.__main__ ui --help",
     ],
 )
@@ -34,7 +34,7 @@ def test_a_command_that_does_not_connect_loads_no_heavy_package(command: str) ->
 
 
 def test_the_plugin_starts_without_the_quota_engine_and_the_larger_subcommands() -> None:
-    code = "import sys, quotaapi.cli.kubectl_quota_commands, quotaapi.console.plugin.completion; print(*sys.modules)"
+    code = "import sys, quotaapi.cli.kubectl_quota.commands, quotaapi.console.plugin.completion; print(*sys.modules)"
 
     modules = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=120).split()
 

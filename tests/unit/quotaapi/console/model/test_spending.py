@@ -12,8 +12,8 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.exports.csv_export import csv_text
 from quotaapi.console.model.periods import period_of
-from quotaapi.console.plugin.remaining import print_remaining
-from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.quotas.remaining import print_remaining
 
 TODAY = date(2026, 11, 20)
 

@@ -15,10 +15,10 @@ from apis.meta.encoding.codec import decode_yaml_stream
 from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.values import Object
-from quotaapi.cli.kubectl_quota_flags import parse
+from quotaapi.cli.kubectl_quota.flags import parse
 from quotaapi.console.model.suggestions import SuggestionQuery, Suggestions, limit_for, suggest
 from quotaapi.console.model.usage_values import UsageRow
-from quotaapi.console.plugin.ranking import column_order
+from quotaapi.console.plugin.usage.ranking import column_order
 
 CPU = "requests.cpu"
 GPU = "requests.nvidia.com/gpu"

@@ -8,7 +8,7 @@ from admission.quota.model.refusal import exceeded
 from admission.quota.model.usage import limits_of
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
-from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.output.view import View
 from quotaapi.console.plugin.why.explanation import print_review
 
 

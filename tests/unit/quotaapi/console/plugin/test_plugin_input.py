@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
-from quotaapi.cli.kubectl_quota_completion import main as complete
-from quotaapi.cli.kubectl_quota_flags import parse
+from quotaapi.cli.kubectl_quota.completion import main as complete
+from quotaapi.cli.kubectl_quota.flags import parse
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.lifetime_extension import Bound
 from quotaapi.console.plugin.expiry import extended
-from quotaapi.console.plugin.requests import Terms, check_names, default_quota
+from quotaapi.console.plugin.output.words import parse_time
+from quotaapi.console.plugin.quota_requests.requests import Terms, check_names, default_quota
 from quotaapi.console.plugin.why.manifest import read_objects
-from quotaapi.console.plugin.words import parse_time
 from quotaapi.console.text.display import time_words
 from tests.helpers.facts import mentions
 from tests.helpers.objects.applied_quotas import applied

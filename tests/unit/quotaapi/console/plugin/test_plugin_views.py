@@ -17,12 +17,12 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.charged import of_usage_row
 from quotaapi.console.model.usage_values import UsageRow
-from quotaapi.console.plugin import ranking
 from quotaapi.console.plugin.expiry import endings, print_endings
-from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota, print_quota_list
-from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
-from quotaapi.console.plugin.top_objects import of_objects
-from quotaapi.console.plugin.view import View
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota, print_quota_list
+from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
+from quotaapi.console.plugin.usage import ranking
+from quotaapi.console.plugin.usage.top_objects import of_objects
 from tests.helpers.objects.applied_quotas import applied, decided
 from tests.helpers.objects.builders import a_quota, a_request
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from rich.console import Console
 
+from quotaapi.console.plugin.output.view import View
 from quotaapi.console.plugin.refusals import print_refusals
-from quotaapi.console.plugin.view import View
 from quotaapi.console.readers.refusals import parse_refusal
 
 LONG_NAME = "Job/" + "sweep-" * 40

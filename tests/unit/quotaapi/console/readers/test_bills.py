@@ -17,9 +17,9 @@ from quotaapi.console.exports import focus
 from quotaapi.console.exports.bill_export import exported
 from quotaapi.console.model.bill_values import parse_bill
 from quotaapi.console.model.periods import DayRange
-from quotaapi.console.plugin import report
+from quotaapi.console.plugin.bill import report
+from quotaapi.console.plugin.output.view import View
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import View
 from quotaapi.console.readers.bills import BillQuery, read_bills
 from quotaapi.kube.errors import Forbidden
 from quotaapi.kube.kube_api import KubeResponse

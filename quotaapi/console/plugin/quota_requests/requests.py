@@ -21,11 +21,11 @@ from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.client.calls import NAME_RULE, ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.client.reads import ReportRead
 from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable
-from quotaapi.console.plugin.confirmation import confirm
+from quotaapi.console.plugin.output.view import note
+from quotaapi.console.plugin.output.words import at_most, suggestion
+from quotaapi.console.plugin.quota_requests.confirmation import confirm
 from quotaapi.console.plugin.scope import warn_of_unread
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import note
-from quotaapi.console.plugin.words import at_most, suggestion
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.quota_reader import QuotaKey
 from quotaapi.console.text.names import full_name, metric_word, quota_name_of

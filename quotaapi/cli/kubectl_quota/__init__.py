@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from io import TextIOWrapper
 
 from apis.meta.clock import Clock, utc_now
-from quotaapi.cli.kubectl_quota_flags import parse
+from quotaapi.cli.kubectl_quota.flags import parse
 from quotaapi.cli.parser import collect_garbage_rarely
 
 
@@ -28,12 +28,8 @@ def main(argv: Sequence[str] | None = None, clock: Clock = utc_now) -> int:
             sys.stdout.reconfigure(errors="backslashreplace")
         options = parse(argv)
         # Importing the commands takes a second, which shouldn't delay the help or a usage error.
-        from quotaapi.cli.kubectl_quota_commands import run
+        from quotaapi.cli.kubectl_quota.commands import run
 
         return run(options, clock)
     except KeyboardInterrupt:
         return 128 + signal.SIGINT
-
-
-if __name__ == "__main__":
-    sys.exit(main())

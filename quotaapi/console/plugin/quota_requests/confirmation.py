@@ -12,9 +12,9 @@ from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.grant_effects import increases
-from quotaapi.console.plugin.request_view import request_row
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.quota_requests.request_view import request_row
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import View
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.display import terms_words
 

@@ -16,16 +16,16 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.fullness import Fullness, of_namespace
 from quotaapi.console.model.limits import applied_limits
-from quotaapi.console.plugin.eviction_table import print_evictions
-from quotaapi.console.plugin.overview import elsewhere, place, read_summaries
-from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota
-from quotaapi.console.plugin.remaining import print_each_limit
-from quotaapi.console.plugin.request_view import request_row
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.output.words import suggestion
+from quotaapi.console.plugin.quota_requests.request_view import request_row
+from quotaapi.console.plugin.quotas.eviction_table import print_evictions
+from quotaapi.console.plugin.quotas.overview import elsewhere, place, read_summaries
+from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota
+from quotaapi.console.plugin.quotas.remaining import print_each_limit
+from quotaapi.console.plugin.quotas.tree import print_tree
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.tree import print_tree
-from quotaapi.console.plugin.view import View
-from quotaapi.console.plugin.words import suggestion
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import read_trees
 from quotaapi.console.text.names import metric_word, namespace_and_name

@@ -13,14 +13,14 @@ from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
-from quotaapi.console.plugin.eviction_table import print_evictions
-from quotaapi.console.plugin.quota_summary import QuotaSummary, print_quota_list
+from quotaapi.console.plugin.output.view import View, note
+from quotaapi.console.plugin.quotas.eviction_table import print_evictions
+from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota_list
+from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
+from quotaapi.console.plugin.quotas.tree import print_tree
 from quotaapi.console.plugin.refusals import mention_recent
-from quotaapi.console.plugin.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.tree import print_tree
-from quotaapi.console.plugin.view import View, note
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import read_trees
 from quotaapi.console.readers.usage_reports import read_currency

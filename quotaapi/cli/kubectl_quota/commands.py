@@ -23,14 +23,16 @@ from quotaapi.console.client.error_messages import faults
 from quotaapi.console.client.hub import refuse_member
 from quotaapi.console.model.limits import applied_limits
 from quotaapi.console.model.periods import DayRange, period_of
-from quotaapi.console.plugin import overview, refusals, requests
-from quotaapi.console.plugin.overview import elsewhere, no_access, place
-from quotaapi.console.plugin.remaining import binding_warnings, print_each_limit
-from quotaapi.console.plugin.request_view import currency_for, outcome, print_requests
+from quotaapi.console.plugin import refusals
+from quotaapi.console.plugin.output.view import View, note
+from quotaapi.console.plugin.output.words import counted, time_left
+from quotaapi.console.plugin.quota_requests import requests
+from quotaapi.console.plugin.quota_requests.request_view import currency_for, outcome, print_requests
+from quotaapi.console.plugin.quotas import overview
+from quotaapi.console.plugin.quotas.overview import elsewhere, no_access, place
+from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_each_limit
 from quotaapi.console.plugin.scope import choice_words, chosen_quotas
 from quotaapi.console.plugin.session import Session, connect
-from quotaapi.console.plugin.view import View, note
-from quotaapi.console.plugin.words import counted, time_left
 from quotaapi.console.readers.bills import BillQuery
 from quotaapi.console.text.display import time_words
 from quotaapi.console.text.names import full_name, quota_name_of
@@ -69,7 +71,7 @@ async def _run(options: Options, clock: Clock) -> int:
 
 
 async def _show(session: Session, options: Options) -> int:
-    from quotaapi.console.plugin import quota_details
+    from quotaapi.console.plugin.quotas import quota_details
 
     if options.which:
         quota = await quota_details.find(session, *options.which)
@@ -85,7 +87,7 @@ async def _show(session: Session, options: Options) -> int:
 
 
 async def _top(session: Session, options: Options) -> int:
-    from quotaapi.console.plugin import ranking, top
+    from quotaapi.console.plugin.usage import ranking, top
 
     query = top.TopQuery(options.by or "", options.sort_by, options.limit)
     rankings, metric = await top.read_rankings(session, options.quota, query)
@@ -145,7 +147,7 @@ async def _refusals(session: Session, options: Options) -> int:
 
 async def _report(session: Session, options: Options) -> int:
     from quotaapi.console.exports.bill_export import exported
-    from quotaapi.console.plugin import report
+    from quotaapi.console.plugin.bill import report
 
     period = period_of(vars(options), session.clock().date())
     if options.unused:
@@ -165,8 +167,8 @@ async def _report(session: Session, options: Options) -> int:
 
 
 async def _unused(session: Session, options: Options, period: DayRange) -> int:
-    from quotaapi.console.plugin import report
-    from quotaapi.console.plugin.unused import unused_rows
+    from quotaapi.console.plugin.bill import report
+    from quotaapi.console.plugin.bill.unused import unused_rows
 
     if options.by not in (BY_NAMESPACE, BY_QUOTA) or options.output not in (None, "", "csv"):
         raise ConsoleError("--unused lists quotas as a table, or with -o csv. Leave out --by and other formats.")
@@ -181,7 +183,7 @@ async def _unused(session: Session, options: Options, period: DayRange) -> int:
 
 async def _correct(session: Session, options: Options) -> int:
     from quotaapi.console.client.corrections import new_correction, quota_references
-    from quotaapi.console.plugin import correction
+    from quotaapi.console.plugin.bill import correction
 
     given = {
         "namespace": options.namespace,
@@ -243,7 +245,7 @@ async def _print_quotas_of_claim(session: Session, claim: Object) -> None:
 
 async def _suggest(session: Session, options: Options) -> int:
     from quotaapi.console.model.suggestions import SuggestionQuery
-    from quotaapi.console.plugin.suggest import read_suggestions
+    from quotaapi.console.plugin.usage.suggest import read_suggestions
 
     query = SuggestionQuery(options.by, session.namespace, options.headroom, options.metric)
     suggestions = await read_suggestions(session, session, query)

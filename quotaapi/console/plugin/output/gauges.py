@@ -13,7 +13,7 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import text_at
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit
-from quotaapi.console.plugin.view import Row, View
+from quotaapi.console.plugin.output.view import Row, View
 from quotaapi.console.text.display import day_text
 from quotaapi.console.text.names import metric_word
 

@@ -6,10 +6,10 @@ from apis.meta.values import Object
 from quotaapi.console.client import corrections
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.client.corrections import Change, Effects, effects_of
-from quotaapi.console.plugin.confirmation import agrees
-from quotaapi.console.plugin.report import amount_text, metric_heading
+from quotaapi.console.plugin.bill.report import amount_text, metric_heading
+from quotaapi.console.plugin.output.view import Row, View, note
+from quotaapi.console.plugin.quota_requests.confirmation import agrees
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import Row, View, note
 from quotaapi.kube.errors import AlreadyExists
 
 

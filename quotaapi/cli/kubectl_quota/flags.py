@@ -15,10 +15,10 @@ from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, Groupin
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
-from quotaapi.cli.kubectl_quota_help import COMMANDS, OVERVIEW, description
+from quotaapi.cli.kubectl_quota.help import COMMANDS, OVERVIEW, description
 from quotaapi.cli.parser import CommandParser, StoreOnce, non_negative, positive
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
-from quotaapi.console.plugin.words import parse_time
+from quotaapi.console.plugin.output.words import parse_time
 from quotaapi.console.text.names import metric_named
 
 _SELECTING: Final = ("show", "top", "expiring", "requests", "report")

@@ -12,9 +12,9 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from quotaapi.console.model.fullness import Fullness, of_quota
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
-from quotaapi.console.plugin import gauges
-from quotaapi.console.plugin.view import Row, View
-from quotaapi.console.plugin.words import counted
+from quotaapi.console.plugin.output import gauges
+from quotaapi.console.plugin.output.view import Row, View
+from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.text.display import day_text, only_warns, terms_words
 from quotaapi.console.text.names import full_name, metric_word
 

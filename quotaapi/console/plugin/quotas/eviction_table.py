@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
+from quotaapi.console.plugin.output.view import View, note
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import View, note
 from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.console.text.display import time_words
 

@@ -15,11 +15,11 @@ from quotaapi.console.exports.csv_export import csv_text
 from quotaapi.console.model.bill_values import Bill, BillRow
 from quotaapi.console.model.line_items import quantity_decimals
 from quotaapi.console.model.periods import DayRange
-from quotaapi.console.plugin.overview import place
-from quotaapi.console.plugin.ranking import TOTAL
+from quotaapi.console.plugin.output.view import Row, View, note
+from quotaapi.console.plugin.quotas.overview import place
 from quotaapi.console.plugin.scope import Choice, chosen_bills
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import Row, View, note
+from quotaapi.console.plugin.usage.ranking import TOTAL
 from quotaapi.console.readers.bills import BillQuery, later_pages, read_bill, read_quota_bills
 from quotaapi.console.text.display import time_words
 

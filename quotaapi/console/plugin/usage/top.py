@@ -16,12 +16,12 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
-from quotaapi.console.plugin.overview import no_access, warn_of_unenforced
-from quotaapi.console.plugin.ranking import NAME, TOTAL, Consumer, Ranking, sort_metric
+from quotaapi.console.plugin.output.view import View, note
+from quotaapi.console.plugin.quotas.overview import no_access, warn_of_unenforced
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.top_objects import of_objects
-from quotaapi.console.plugin.view import View, note
+from quotaapi.console.plugin.usage.ranking import NAME, TOTAL, Consumer, Ranking, sort_metric
+from quotaapi.console.plugin.usage.top_objects import of_objects
 from quotaapi.console.readers.capacity import Capacity, read_capacities
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage, usage_scope_of
 

@@ -6,8 +6,8 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from quotaapi.console.plugin.output.view import Row, View
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import Row, View
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.display import terms_words
 from quotaapi.console.text.names import full_name, quota_name_of

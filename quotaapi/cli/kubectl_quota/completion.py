@@ -16,8 +16,8 @@ from io import StringIO
 from typing import Final
 
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
-from quotaapi.cli.kubectl_quota_flags import AMOUNT, BILL_GROUP, QUOTA, USAGE_GROUP, add_common, parsers
-from quotaapi.cli.kubectl_quota_help import COMMANDS
+from quotaapi.cli.kubectl_quota.flags import AMOUNT, BILL_GROUP, QUOTA, USAGE_GROUP, add_common, parsers
+from quotaapi.cli.kubectl_quota.help import COMMANDS
 from quotaapi.cli.parser import CommandParser, collect_garbage_rarely
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.kube_api import ClusterAccessError

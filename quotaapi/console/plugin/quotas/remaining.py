@@ -13,10 +13,10 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.model.headroom import Headroom, grants_of, headroom_by_binding
 from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits
-from quotaapi.console.plugin import gauges
-from quotaapi.console.plugin.gauges import Gauge
-from quotaapi.console.plugin.view import View
-from quotaapi.console.plugin.words import counted
+from quotaapi.console.plugin.output import gauges
+from quotaapi.console.plugin.output.gauges import Gauge
+from quotaapi.console.plugin.output.view import View
+from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.text.display import missing_quotas, only_warns, terms_words
 from quotaapi.console.text.names import full_name, quota_name_of
 

@@ -27,8 +27,8 @@ from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_noun
 from apis.meta.values import ReadOnlyObject
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.report_values import Amounts
-from quotaapi.console.plugin.view import Row, View
-from quotaapi.console.plugin.words import nearest, suggestion
+from quotaapi.console.plugin.output.view import Row, View
+from quotaapi.console.plugin.output.words import nearest, suggestion
 from quotaapi.console.text.names import metric_named, metric_word
 
 NAME: Final = "name"

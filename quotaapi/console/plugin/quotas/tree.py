@@ -5,7 +5,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.metric_nouns import metric_noun
-from quotaapi.console.plugin.view import Row, View, note
+from quotaapi.console.plugin.output.view import Row, View, note
 from quotaapi.console.readers.division import Branch, DividedLimit, Tree
 from quotaapi.console.text.names import metric_word
 

@@ -6,9 +6,9 @@ from apis.garden.v1beta1.common.metric_names import counts_as
 from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.bill_values import Bill
-from quotaapi.console.plugin.report import amount_text
+from quotaapi.console.plugin.bill.report import amount_text
+from quotaapi.console.plugin.output.view import Row, note
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.view import Row, note
 from quotaapi.console.readers.unused_quota import read_unused
 from quotaapi.console.text.names import metric_named
 

@@ -10,7 +10,7 @@ from dataclasses import replace
 from apis.garden.v1beta1.common.metric_names import COST
 from quotaapi.console.model.charged import CLAIM, CLUSTER, ChargedObject, of_usage_row
 from quotaapi.console.model.usage_values import UsageRow
-from quotaapi.console.plugin.ranking import Consumer, Ranking
+from quotaapi.console.plugin.usage.ranking import Consumer, Ranking
 
 
 def of_objects(rows: Sequence[UsageRow], here: str) -> list[Ranking]:

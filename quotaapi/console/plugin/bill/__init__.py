@@ -1,0 +1,1 @@
+"""`kubectl quota report` and `correct`, which show and change the bill."""

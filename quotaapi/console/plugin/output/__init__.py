@@ -1,0 +1,1 @@
+"""Prints tables, bars and phrases for all commands."""

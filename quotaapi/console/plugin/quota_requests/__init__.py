@@ -1,0 +1,1 @@
+"""`kubectl quota request`, `requests`, `approve` and `deny`."""

@@ -1,0 +1,1 @@
+"""`kubectl quota top` and `suggest`, which work from the current usage."""
