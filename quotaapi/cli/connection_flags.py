@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from apis.meta.values import Object
-from quotaapi.cli.parser import duration, has_service_account
+from quotaapi.cli.parser import CommandParser, duration, has_service_account
 from quotaapi.kube.kube_api import TIMEOUT_SECONDS
 from quotaapi.kube.kubeconfig import NO_OVERRIDES, Kubeconfig, Overrides, default_kubeconfig, existing_files
 
@@ -53,18 +53,18 @@ class _Unsupported(argparse.Action):
         parser.error(f"{flag} is not supported: {self.const}")
 
 
-def add_connection_flags(parser: argparse.ArgumentParser, *, again: bool = False, listed: bool = True) -> None:
+def add_connection_flags(parser: CommandParser, *, again: bool = False, listed: bool = True) -> None:
     """Adds kubectl's connection flags to a parser. They only appear in the help if `listed` is true.
 
     Set `again` if `parser` is for a subcommand, and its parent parser already has these flags. Users can then
     put the flags either before or after the subcommand.
     """
-    group = parser.add_argument_group("connection options, as in kubectl")
+    add_to_section = parser.add_section("connection options, as in kubectl")
     unset = argparse.SUPPRESS
 
     def add(*flags: str, about: str = "", **options: Any) -> None:
         options.setdefault("action", "store")  # The last value wins, so that users can override an alias.
-        group.add_argument(*flags, default=unset, help=about if about and listed else unset, **options)
+        add_to_section(*flags, default=unset, help=about if about and listed else unset, **options)
 
     for name, (metavar, about) in _FLAGS.items():
         flags = ("-s", "--server") if name == "server" else (f"--{name}",)

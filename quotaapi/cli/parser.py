@@ -4,8 +4,9 @@ import argparse
 import atexit
 import gc
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from errno import EACCES, EISDIR
+from functools import partial
 from ipaddress import ip_address
 from os import R_OK, access, strerror
 from pathlib import Path
@@ -24,15 +25,38 @@ a server that is creating Shoots. With these thresholds, it takes about 1% of th
 
 _SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount/token")
 
+AddArgument = Callable[..., argparse.Action]
+
 
 class CommandParser(argparse.ArgumentParser):
-    """An ArgumentParser that reports a usage error in a single line, which points to `--help`."""
+    """An ArgumentParser that reports a usage error in a single line, which points to `--help`.
+
+    argparse can't list a parser's arguments, so this class keeps them in `arguments`, for shell completion. To
+    include those of a group, create it with `add_section` or `add_alternatives`.
+    """
 
     def __init__(self, prog: str, **options: Any) -> None:
+        self.arguments: list[argparse.Action] = []
         # `add_parser` also creates subcommands with this class, and passes options that vary between Python
         # versions.
         super().__init__(prog, allow_abbrev=False, **options)
         self.add_argument("--version", action="version", version=__version__, help="print the version and exit")
+
+    def add_argument(self, *names: str, **options: Any) -> argparse.Action:
+        return self._record(super().add_argument, *names, **options)
+
+    def add_section(self, title: str) -> AddArgument:
+        """Starts a section of the help, and returns the function that adds an argument to it."""
+        return partial(self._record, self.add_argument_group(title).add_argument)
+
+    def add_alternatives(self, *, required: bool = False) -> AddArgument:
+        """Starts a group of mutually exclusive arguments, and returns the function that adds one."""
+        return partial(self._record, self.add_mutually_exclusive_group(required=required).add_argument)
+
+    def _record(self, add: AddArgument, *names: str, **options: Any) -> argparse.Action:
+        argument = add(*names, **options)
+        self.arguments.append(argument)
+        return argument
 
     def error(self, message: str) -> NoReturn:
         """Prints a usage error, and exits with code 2."""

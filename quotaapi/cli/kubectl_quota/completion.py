@@ -7,7 +7,6 @@ ShellCompDirectives.
 
 import argparse
 import asyncio
-import re
 import sys
 from collections.abc import Sequence
 from contextlib import redirect_stderr
@@ -30,7 +29,6 @@ _SECONDS: Final = 3
 """The timeout for looking up names on the server, during which the user's shell is blocked."""
 _POSITIONAL: Final = {"approve": "REQUEST", "deny": "REQUEST", "extend": "CLUSTER", "show": QUOTA}
 _LOOKED_UP: Final = ("NAMESPACE", "METRIC", QUOTA, AMOUNT, BILL_GROUP, USAGE_GROUP, *_POSITIONAL.values())
-_HELP_ENTRY: Final = re.compile(r"^  (-\S+(?: \S+)*)", re.MULTILINE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,21 +68,19 @@ def slot_after(before: Sequence[str], typed: str) -> Slot:
     flags = _flags(parser) | connection
     command = ""
     arguments = 0
-    awaited = ""
+    awaited: Slot | None = None
     for word in before:
         if awaited:
-            awaited = ""
+            awaited = None
         elif word.startswith("-"):
-            awaited = flags.get(word, "")
+            awaited = flags.get(word)
         elif not command and word in commands:
             command = word
             flags = _flags(commands[word]) | connection
         else:
             arguments += 1
-    if awaited.startswith("{"):
-        return Slot(awaited.strip("{}").split(","))
     if awaited:
-        return Slot(metavar=awaited)
+        return awaited
     if typed.startswith("-"):
         return Slot(list(flags))
     if not command:
@@ -92,17 +88,20 @@ def slot_after(before: Sequence[str], typed: str) -> Slot:
     return Slot(metavar="" if arguments else _POSITIONAL.get(command, ""))
 
 
-def _flags(parser: argparse.ArgumentParser) -> dict[str, str]:
-    """Maps each of a parser's flags to its metavar, which is empty if the flag takes no value.
+def _flags(parser: CommandParser) -> dict[str, Slot | None]:
+    """Maps each flag that isn't hidden to the slot for its value, or to None if it takes no value."""
+    return {
+        flag: _value_of(argument)
+        for argument in parser.arguments
+        if argument.help != argparse.SUPPRESS
+        for flag in argument.option_strings
+    }
 
-    It parses the help text, because argparse has no public API for listing flags.
-    """
-    flags: dict[str, str] = {}
-    for entry in _HELP_ENTRY.findall(parser.format_help()):
-        spellings = [spelling.partition(" ") for spelling in entry.split(", ")]
-        metavar = spellings[-1][2].partition(" ")[0]
-        flags |= {flag: metavar for flag, _, _ in spellings}
-    return flags
+
+def _value_of(argument: argparse.Action) -> Slot | None:
+    if argument.nargs == 0:
+        return None
+    return Slot(tuple(argument.choices or ()), str(argument.metavar or ""))
 
 
 def _look_up(metavar: str, before: Sequence[str]) -> list[str]:

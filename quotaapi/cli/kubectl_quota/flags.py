@@ -90,7 +90,7 @@ def _repeated_amount(options: argparse.Namespace) -> str:
     return ""
 
 
-def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentParser]]:
+def parsers() -> tuple[CommandParser, Mapping[str, CommandParser]]:
     """Returns the plugin's top-level parser, and the parser of each subcommand by name."""
     # Suppress the usage line, in which argparse would list all flags.
     layout: Any = {
@@ -132,16 +132,16 @@ def parsers() -> tuple[argparse.ArgumentParser, Mapping[str, argparse.ArgumentPa
     return parser, commands
 
 
-def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
+def add_common(parser: CommandParser, command: str = "") -> None:
     """Adds the flags that the plugin has in common with kubectl.
 
     Call this for the top-level parser, and again for the parser of each subcommand. Users can then put the
     flags before or after the subcommand.
     """
-    group = parser.add_argument_group("common options")
+    add_to_section = parser.add_section("common options")
 
     def add(*flags: str, unset: object, **options: Any) -> None:
-        group.add_argument(*flags, default=argparse.SUPPRESS if command else unset, **options)
+        add_to_section(*flags, default=argparse.SUPPRESS if command else unset, **options)
 
     add("-n", "--namespace", unset=None, metavar="NAMESPACE", help="the namespace; defaults to that of your context")
     add(
@@ -166,8 +166,8 @@ def add_common(parser: argparse.ArgumentParser, command: str = "") -> None:
     add_connection_flags(parser, again=bool(command), listed=command == "options")
 
 
-def _add_why_flags(why: argparse.ArgumentParser) -> None:
-    add = why.add_mutually_exclusive_group(required=True).add_argument
+def _add_why_flags(why: CommandParser) -> None:
+    add = why.add_alternatives(required=True)
     add("stored", nargs="?", type=_typed_name, metavar="TYPE/NAME", help="a workload in the cluster, such as job/train")
     add(
         "-f",
@@ -181,7 +181,7 @@ def _add_why_flags(why: argparse.ArgumentParser) -> None:
     why.add_argument("-R", "--recursive", action="store_true", help="also read the subdirectories of -f")
 
 
-def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
+def _add_list_flags(commands: Mapping[str, CommandParser]) -> None:
     for name in _LISTS[1:]:
         commands[name].add_argument("--quota", type=_quota, metavar=QUOTA, help="include only this quota")
     add = commands["top"].add_argument
@@ -200,7 +200,7 @@ def _add_list_flags(commands: Mapping[str, argparse.ArgumentParser]) -> None:
     add("--limit", type=positive, default=50, metavar="N", help="the number of rows to show; defaults to %(default)s")
 
 
-def _add_bill_flags(report: argparse.ArgumentParser) -> None:
+def _add_bill_flags(report: CommandParser) -> None:
     add = report.add_argument
     add(
         "--by",
@@ -221,7 +221,7 @@ def _add_bill_flags(report: argparse.ArgumentParser) -> None:
     add("--currency", type=_currency, metavar="CODE", help="the currency for -o focus, if the server has none")
 
 
-def _add_correction_flags(correct: argparse.ArgumentParser) -> None:
+def _add_correction_flags(correct: CommandParser) -> None:
     add = correct.add_argument
     add("--date", type=_day_or_month, metavar="DATE", help="the day (YYYY-MM-DD) or month (YYYY-MM) that was wrong")
     add(
@@ -252,19 +252,17 @@ def _add_correction_flags(correct: argparse.ArgumentParser) -> None:
     add("--dry-run", action="store_true", help="show the changes, but do not store them")
 
 
-def _add_expiry_flags(expiring: argparse.ArgumentParser, extend: argparse.ArgumentParser) -> None:
+def _add_expiry_flags(expiring: CommandParser, extend: CommandParser) -> None:
     expiring.add_argument(
         "--days", type=positive, default=7, metavar="N", help="how many days to look ahead; defaults to 7"
     )
-    add = extend.add_mutually_exclusive_group().add_argument
+    add = extend.add_alternatives()
     add("--days", type=positive, metavar="N", help="the number of days to add to the expiration time")
     add("--until", type=_time, metavar="DATE", help=_DATE)
     extend.add_argument("--claim", action="store_true", help="extend the claim, even if a cluster has the same name")
 
 
-def _add_request_flags(
-    request: argparse.ArgumentParser, approve: argparse.ArgumentParser, deny: argparse.ArgumentParser
-) -> None:
+def _add_request_flags(request: CommandParser, approve: CommandParser, deny: CommandParser) -> None:
     request.add_argument(
         "--quota", type=_quota, metavar=QUOTA, help="the quota to raise; defaults to the one with the least headroom"
     )

@@ -1,5 +1,6 @@
 """What the plugin makes of its arguments."""
 
+import re
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -8,7 +9,8 @@ import pytest
 
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.cli.kubectl_quota.completion import main as complete
-from quotaapi.cli.kubectl_quota.flags import parse
+from quotaapi.cli.kubectl_quota.completion import slot_after
+from quotaapi.cli.kubectl_quota.flags import parse, parsers
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.lifetime_extension import Bound
 from quotaapi.console.plugin.expiry import extended
@@ -153,6 +155,8 @@ def test_a_spent_budget_is_named_as_the_reason_why_a_cluster_cannot_be_extended(
         ("why --request-t", "--request-timeout :4"),
         ("--context top v", "version :4"),
         ("why -f ", ":0"),
+        ("-l top v", "version :4"),
+        ("-A v", "version :4"),
         ("--kubeconfig=/nonexistent approve ", ":4"),
     ],
 )
@@ -162,6 +166,18 @@ def test_completion_offers_what_may_follow_and_never_complains(words, expected, 
     printed = capsys.readouterr()
     assert [line.partition("\t")[0] for line in printed.out.splitlines()] == expected.split()
     assert not printed.err
+
+
+def test_completion_offers_the_same_flags_as_the_help() -> None:
+    def flags_in(text: str) -> set[str]:
+        return set(re.findall(r"^  (?:-\w(?: \S+)?, )?(--[\w-]+)", text, re.MULTILINE))
+
+    _, commands = parsers()
+    connection = flags_in(commands["options"].format_help())
+
+    for name, command in commands.items():
+        offered = {word for word in slot_after([name], "-").words if word.startswith("--")}
+        assert offered == flags_in(command.format_help()) | connection
 
 
 @pytest.mark.parametrize("command", ["top", "report", "suggest"])
