@@ -140,11 +140,6 @@ WriteAttributes = CreateAttributes | UpdateAttributes
 Attributes = CreateAttributes | UpdateAttributes | DeleteAttributes
 
 
-def is_terminating(obj: Object | None) -> bool:
-    """Returns whether the object is marked for deletion, and is only being kept by its finalizers."""
-    return obj is not None and "deletionTimestamp" in obj["metadata"]
-
-
 def admission_request(attributes: Attributes) -> Object:
     """Describes the operation as an AdmissionRequest of `admission.k8s.io/v1`, for webhooks and CEL expressions.
 

@@ -4,13 +4,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from datetime import datetime
 from typing import Final
 
-from admission.enforcement.metering import NAME_LABEL, UNREADY_GRACE_PERIOD, Metering, MeterState, quota_key
+from admission.enforcement.metering import UNREADY_GRACE_PERIOD, Metering, MeterState, quota_key
 from admission.enforcement.verdict import MAX_NAMED, Verdict
 from apis.garden.v1beta1.common.fields import METER_ONLY_WARNS, some_names
 from apis.garden.v1beta1.metering.meter import DENY, FAILURE_POLICY_LABEL, IGNORE, OBSERVE
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, EMERGENCY_SWITCH, NO_HEARTBEAT
 from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object

@@ -24,15 +24,13 @@ from apis.garden.v1beta1.metering.meter_status import (
 )
 from apis.garden.v1beta1.quotas.quota import QUOTA, is_meant_for_shoots
 from apis.garden.v1beta1.quotas.quota_fields import Scope
+from apis.kubernetes.namespaces import NAME_LABEL, SYSTEM_NAMESPACE
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 UNREADY_GRACE_PERIOD: Final = timedelta(minutes=2)
-
-_NEVER_METERED: Final = "kube-system"
-NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 
 class MeterState:
@@ -60,7 +58,7 @@ class MeterState:
         self.spec: Object = meter["spec"]
         self.metrics: ChargedMetrics = charged_metrics(meter)
         self.selector = LabelSelector.of_object(self.spec["namespaceSelector"])
-        self.excluded = excluded_namespaces(reports) | {_NEVER_METERED}
+        self.excluded = excluded_namespaces(reports) | {SYSTEM_NAMESPACE}
         shared = [report for report in reports if not report.is_shoot]
         entries = [report.entry for report in shared]
         self.shared_clusters = frozenset(report.cluster for report in shared)

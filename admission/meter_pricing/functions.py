@@ -18,6 +18,7 @@ from admission.policy.cel.datatypes import NUMBERS, EvaluationError, type_name
 from admission.policy.cel.evaluation import Frame
 from admission.policy.cel.library.overloads import Overload
 from admission.policy.cel.library.quantity_semver_functions import QuantityValue
+from apis.kubernetes.pods import containers_of
 from apis.meta.types.quantity import NANOS
 
 _CEILING: Final = 2**2048
@@ -103,7 +104,7 @@ def _pod_resources(frame: Frame, spec: dict[str, Any]) -> dict[str, QuantityValu
     if "spec" in spec or "template" in spec:
         raise ValueError(f"{_NEEDS_POD_SPEC}, such as object.spec.template.spec")
     try:
-        for owner in (spec, *(spec.get("initContainers") or ()), *(spec.get("containers") or ())):
+        for owner in (spec, *containers_of(spec)):
             frame.charge(100 + 60 * sum(map(len, (owner.get("resources") or {}).values())))
         frame.charge(len(spec) + 60 * len(spec.get("overhead") or ()))
         usage = pod_resources(with_default_requests(spec), {})

@@ -32,6 +32,7 @@ from apis.garden.v1beta1.quotas.budget import is_evicting, limited_metrics
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
 from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object, ReadOnlyObject, valueclass
 
@@ -46,7 +47,7 @@ The first limits their number, and the second their total length. Built-in names
 Key = TypeVar("Key", bound=tuple[str, str])
 """The namespace and name of a quota."""
 
-_NO_NAMESPACE: Final = LabelSelector.of_object({"matchLabels": {"kubernetes.io/metadata.name": ""}})
+_NO_NAMESPACE: Final = LabelSelector.of_object({"matchLabels": {NAME_LABEL: ""}})
 """Stands in for a selector from a newer server. The quota's metrics are still charged, and the server applies it."""
 
 

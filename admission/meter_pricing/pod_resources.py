@@ -11,8 +11,10 @@ from typing import Any, Final
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS, GpuWeights
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.metering.quotaclaim import MAX_AMOUNT
+from apis.kubernetes.pods import CONTAINER_FIELDS
 from apis.meta.types.quantity import NANOS, coerce, nanos_of
 from apis.meta.types.units import ZERO, Nanos
+from apis.meta.unstructured import find_condition
 from apis.meta.values import Object
 
 LARGEST: Final = MAX_AMOUNT * NANOS
@@ -49,7 +51,7 @@ def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> 
 
     A resize only counts once the pod's status shows it. Raises ValueError for an invalid quantity.
     """
-    is_resizing = any(condition.get("type") == "PodResizePending" for condition in status.get("conditions") or ())
+    is_resizing = find_condition(status, "PodResizePending") is not None
 
     def running(container: Object, actual: Object, side: str) -> _Resources:
         stated = _stated(container, side)
@@ -115,8 +117,7 @@ def with_default_requests(spec: Object) -> Object:
         requests = (given.get("limits") or {}) | (given.get("requests") or {})
         return {**container, "resources": {**given, "requests": requests}}
 
-    lists = ("initContainers", "containers")
-    spec = spec | {key: [defaulted(container) for container in spec.get(key) or ()] for key in lists}
+    spec = spec | {key: [defaulted(container) for container in spec.get(key) or ()] for key in CONTAINER_FIELDS}
     if own := spec.get("resources"):
         # A pod-level limit only becomes the default request for resources that no container requests.
         asked = _of_containers(spec, lambda container, _: _stated(container, "requests"))
@@ -204,11 +205,11 @@ def _is_resize_infeasible(status: Object, generation: int) -> bool:
     The status can still show the rejection of an earlier resize, and this function ignores that. Core
     ResourceQuota differs here: it treats the new resize as rejected too, so that resize bypasses the quota.
     """
-    for condition in status.get("conditions") or ():
-        if condition.get("type") == "PodResizePending":
-            is_current = condition.get("observedGeneration", generation) >= generation
-            return bool(is_current and condition.get("reason") == "Infeasible")
-    return False
+    condition = find_condition(status, "PodResizePending")
+    if condition is None:
+        return False
+    is_current = condition.get("observedGeneration", generation) >= generation
+    return bool(is_current and condition.get("reason") == "Infeasible")
 
 
 def _stated(owner: Object, side: str) -> _Resources:

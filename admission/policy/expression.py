@@ -16,7 +16,7 @@ from admission.policy.cel.library.authorizer_functions import (
     ResourceCheck,
 )
 from apis.meta.errors import StatusError
-from apis.meta.user import UserInfo
+from apis.meta.user import UserInfo, service_account
 from apis.meta.values import Object
 
 log = logging.getLogger(__name__)
@@ -242,9 +242,7 @@ class Activation:
     async def _decide(self, check: AccessCheck) -> AccessDecision:
         user = self.attributes.user
         if check.service_account is not None:
-            namespace, name = check.service_account
-            groups = "system:serviceaccounts", f"system:serviceaccounts:{namespace}"
-            user = UserInfo(f"system:serviceaccount:{namespace}:{name}", groups)
+            user = service_account(*check.service_account)
         try:
             answer = await self._runtime.authorizer.authorize(user, check)
         except StatusError as error:

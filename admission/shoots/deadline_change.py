@@ -24,6 +24,7 @@ from admission.shoots.expiration_change import ExpirationChange
 from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, object_key
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 
 
@@ -63,7 +64,7 @@ class DeadlineChange(ExpirationChange):
 
     def _annotations(self, read: Read) -> Annotations:
         annotations = annotations_of(self._shoot)
-        if "deletionTimestamp" in self._shoot["metadata"]:
+        if is_terminating(self._shoot):
             return annotations
         deadlines = {
             quota: self._deadlines.get(quota, self._deadline)

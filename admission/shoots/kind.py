@@ -14,7 +14,7 @@ those shoots, and would have to update it whenever any Shoot is written.
 from collections.abc import Iterator, Mapping, Sequence, Set
 from typing import Final
 
-from admission.attributes import Attributes, is_terminating
+from admission.attributes import Attributes
 from admission.quota.charged_kind import Cost, Read
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers.balances import Balances
@@ -39,6 +39,7 @@ from apis.meta.field_errors import MAX_ERRORS, go_quote, object_not_found
 from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.units import ZERO
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object, valueclass
 
 

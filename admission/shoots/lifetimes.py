@@ -19,6 +19,7 @@ from admission.shoots.budget_expiration import (
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION, REGULAR_EXPIRATION
 from apis.meta.field_errors import FieldError, invalid
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object, valueclass
 
 _LATEST = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
@@ -186,7 +187,7 @@ def earlier_expiration(shoot: Object, lifetime: QuotaLifetime, not_before: datet
     than `not_before`. Deadlines from spent budgets are ignored.
     """
     metadata = shoot["metadata"]
-    if "deletionTimestamp" in metadata:
+    if is_terminating(shoot):
         return None
     annotations = metadata.get("annotations") or {}
     created = parse_rfc3339(metadata["creationTimestamp"])

@@ -1,7 +1,7 @@
 """API machinery that is independent of any particular kind. This is the counterpart of k8s.io/apimachinery.
 
 values.py            the type of JSON objects, GroupVersion, and the decorator for value types
-unstructured.py      access to nested fields in objects of any shape
+unstructured.py      nested fields, owners and conditions of objects of any shape
 backoff.py           delays between retries
 clock.py             the wall clock
 token_bucket.py      a rate limit that can be overdrawn

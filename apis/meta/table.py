@@ -8,6 +8,7 @@ from typing import Any, Protocol
 from apis.meta.columns import AGE
 from apis.meta.resource import Column, Resource
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 
 META_V1 = "meta.k8s.io/v1"
@@ -92,7 +93,7 @@ def cells(resource: Resource, obj: Object, header: Any, *, now: datetime) -> lis
         value = column.cell(obj, header)
         as_of = age if column.type == "date" else column.as_of
         found.append(value if as_of is None else as_of(value, now))
-    if "deletionTimestamp" in obj["metadata"] and resource.columns:
+    if is_terminating(obj) and resource.columns:
         shown = [cell for column, cell in zip(resource.columns, found[1:], strict=True) if not column.priority]
         if "Terminating" not in shown and resource.columns[-1].name == AGE.name:
             found[-1] += " (Terminating)"

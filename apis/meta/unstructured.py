@@ -40,5 +40,29 @@ def find_condition(status: object, name: str) -> Object | None:
     return next((condition for condition in list_at(status, "conditions") if at(condition, "type") == name), None)
 
 
+def is_condition_true(obj: object, name: str) -> bool:
+    """Reports whether an object has the condition `name` with the status `True`."""
+    return text_at(find_condition(at(obj, "status"), name), "status") == "True"
+
+
 def own_namespace(obj: ReadOnlyObject) -> str:
     return text_at(obj, "metadata", "namespace")
+
+
+def group_of(obj: object) -> str:
+    """Returns the API group in an object's `apiVersion`. It is empty for the core group."""
+    return text_at(obj, "apiVersion").rpartition("/")[0]
+
+
+def is_terminating(obj: object) -> bool:
+    """Reports whether an object has been deleted, and is only kept by its finalizers or its grace period."""
+    return at(obj, "metadata", "deletionTimestamp") is not None
+
+
+def owners_of(obj: object) -> list[Object]:
+    return list_at(obj, "metadata", "ownerReferences")
+
+
+def controller_of(obj: object) -> Object | None:
+    """Returns the reference to an object's controlling owner, or None if it has none."""
+    return next((owner for owner in owners_of(obj) if at(owner, "controller")), None)

@@ -13,6 +13,11 @@ EXEMPTING_RESOURCE: Final = "tenantlimits"
 The resource only exists in RBAC rules.
 """
 
+AUTHENTICATED: Final = "system:authenticated"
+UNAUTHENTICATED: Final = "system:unauthenticated"
+MASTERS: Final = "system:masters"
+"""Users in this group bypass authorization and in-flight limits, so that they can always repair a cluster."""
+
 _SERVICE_ACCOUNT = "system:serviceaccount:"
 
 
@@ -26,7 +31,13 @@ class UserInfo:
     extra: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
 
 
-ANONYMOUS = UserInfo("system:anonymous", ("system:unauthenticated",))
+ANONYMOUS = UserInfo("system:anonymous", (UNAUTHENTICATED,))
+
+
+def service_account(namespace: str, name: str) -> UserInfo:
+    """Returns the user name and the groups of a service account, like Kubernetes' `serviceaccount.UserInfo`."""
+    groups = "system:serviceaccounts", f"system:serviceaccounts:{namespace}"
+    return UserInfo(f"{_SERVICE_ACCOUNT}{namespace}:{name}", groups)
 
 
 def is_service_account(user: UserInfo) -> bool:

@@ -1,6 +1,7 @@
 """Reads and deletes single objects that may not exist. All functions raise KubeError for any other failure."""
 
 from apis.meta.types.selectors import escape_field_value
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import NotFound
@@ -36,7 +37,7 @@ async def owner_references(client: KubeClient, owner: str) -> list[Object] | Non
     if not owner:
         return []
     role = await find(client, f"/apis/{_RBAC}/clusterroles/{owner}")
-    if role is None or "deletionTimestamp" in role["metadata"]:
+    if role is None or is_terminating(role):
         return None
     uid = role["metadata"]["uid"]
     return [{"apiVersion": _RBAC, "kind": "ClusterRole", "name": owner, "uid": uid}]

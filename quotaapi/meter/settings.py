@@ -5,6 +5,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
+
 RESERVATION_SECONDS: Final = 45.0
 """The default duration of a reservation.
 
@@ -40,7 +42,7 @@ class MeterSettings:
     cluster: str
     shoot: tuple[str, str] | None = None
     observe: bool = False
-    excluded_namespaces: frozenset[str] = frozenset({"kube-system"})
+    excluded_namespaces: frozenset[str] = frozenset({SYSTEM_NAMESPACE})
     reservation_seconds: float = RESERVATION_SECONDS
     max_pending: int = MAX_PENDING
     unix_time: Callable[[], float] = lambda: datetime.now(UTC).timestamp()

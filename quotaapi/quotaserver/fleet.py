@@ -12,6 +12,7 @@ from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.metering.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
 from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, reports_for
 from apis.garden.v1beta1.register import METERED_CLUSTER, QUOTA_CLAIM
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -86,7 +87,7 @@ class Fleet:
         """Returns the uid of kube-system. It never changes, so it is only looked up until it is found."""
         if not self._system_uid:
             known = self._namespaces.known_namespaces() or {}
-            self._system_uid = text_at(known.get("kube-system"), "metadata", "uid")
+            self._system_uid = text_at(known.get(SYSTEM_NAMESPACE), "metadata", "uid")
         return self._system_uid
 
 

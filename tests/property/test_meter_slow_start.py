@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apis.kubernetes.workloads import Workload, workload_of
 from apis.meta.types.units import Nanos
-from quotaapi.kube.workloads import Workload, workload_of
 from quotaapi.meter.workloads.slow_start import PendingCreate, Shape, SlowStart, shape_of
 from tests.helpers.objects.builders import a_pod
 

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from quotaapi.kube.workloads import Workload
+from apis.kubernetes.workloads import Workload
 from quotaapi.meter.workloads.running_services import MAX_REMEMBERED, MEMORY_SECONDS, RunningServices, Use
 from tests.helpers.fakes.clock import Clock
 

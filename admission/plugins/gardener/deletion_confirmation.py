@@ -7,14 +7,17 @@ namespace was deleted, need no confirmation.
 
 from typing import Final
 
-from admission.attributes import Attributes, DeleteAttributes, is_terminating
+from admission.attributes import Attributes, DeleteAttributes
 from admission.cluster_lookups import NamespaceLookup
 from admission.plugins.lookups import SHOOTS
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
 from apis.group import GROUP
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.field_errors import go_quote
 from apis.meta.go_format import is_false, is_true
 from apis.meta.resource import Resource
+from apis.meta.unstructured import is_terminating
+from apis.meta.user import service_account
 from apis.meta.values import Object
 
 CONFIRMS_DELETION: Final = f"{GROUP}/require-deletion-confirmation"
@@ -25,8 +28,8 @@ It is on the namespace because the cluster's default roles do not let team membe
 
 EXEMPT = frozenset(
     {
-        "system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:serviceaccount:kube-system:namespace-controller",
+        service_account(SYSTEM_NAMESPACE, "generic-garbage-collector").name,
+        service_account(SYSTEM_NAMESPACE, "namespace-controller").name,
         # The user of both controllers when kube-controller-manager runs without service accounts.
         "system:kube-controller-manager",
     }

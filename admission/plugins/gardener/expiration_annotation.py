@@ -7,7 +7,7 @@ the shoot expire early.
 from collections.abc import Callable, Sequence
 from datetime import datetime
 
-from admission.attributes import CreateAttributes, UpdateAttributes, WriteAttributes, is_terminating
+from admission.attributes import CreateAttributes, UpdateAttributes, WriteAttributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import SHOOTS, Lifetimes
 from admission.quota.model.views import QuotaLifetime
@@ -25,6 +25,7 @@ from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION, bindin
 from apis.group import GROUP
 from apis.meta.field_errors import FieldError
 from apis.meta.types.times import parse_rfc3339
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 
 

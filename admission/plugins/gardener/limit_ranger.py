@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from itertools import islice
 
-from admission.attributes import Attributes, WriteAttributes, is_terminating
+from admission.attributes import Attributes, WriteAttributes
 from admission.parsed_records import ParsedRecords
 from admission.plugins.lookups import SHOOTS, LimitRanges, Profiles, Shoots
 from admission.shoots.limit_ranges.defaults import fill_in
@@ -16,7 +16,7 @@ from apis.garden.v1beta1.gardener.shootlimitrange import SHOOT_LIMIT_RANGE
 from apis.meta.errors import MAX_CAUSES, StatusError
 from apis.meta.field_errors import describe_defaults
 from apis.meta.storage.record import Record
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import is_terminating, text_at
 from apis.meta.values import Object
 
 MAX_WARNINGS = 10

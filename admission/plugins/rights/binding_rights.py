@@ -33,7 +33,7 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
-from apis.meta.unstructured import list_at
+from apis.meta.unstructured import owners_of
 from apis.meta.values import Object
 
 
@@ -63,7 +63,7 @@ class BindingRights:
             await self._check_added(attributes, obj, quota_keys(obj))
         else:
             await self._require(attributes, _omitted(quota_keys(old), obj), "remove")
-            if _owners(obj) != _owners(old):
+            if owners_of(obj) != owners_of(old):
                 action = "change metadata.ownerReferences of a binding that has"
                 await self._require(attributes, quota_keys(old), action)
             await self._check_added(attributes, obj, _omitted(quota_keys(obj), old))
@@ -110,10 +110,6 @@ class BindingRights:
 def _omitted(keys: Iterable[str], binding: Object) -> tuple[str, ...]:
     listed = quota_keys(binding)
     return tuple(key for key in keys if key not in listed)
-
-
-def _owners(binding: Object) -> list[Object]:
-    return list_at(binding, "metadata", "ownerReferences")
 
 
 def _comparable(bindings: Sequence[BindingView], namespace: str) -> list[BindingView]:

@@ -7,13 +7,14 @@ warnings.
 from collections.abc import Sequence
 from typing import Final
 
-from admission.attributes import Attributes, CreateAttributes, is_terminating
+from admission.attributes import Attributes, CreateAttributes
 from admission.plugins.lookups import QuotaTree
 from admission.quota.model.views import QuotaView, budget_of
 from admission.quota.write_rules.protection import describe_users
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.resource import Resource
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 
 _MAX_NAMED_METRICS: Final = 10

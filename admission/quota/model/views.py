@@ -14,6 +14,7 @@ from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Sco
 from apis.garden.v1beta1.quotas.refusal_causes import NextSteps
 from apis.meta.storage.record import Record
 from apis.meta.types.units import NanoHours, Nanos
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object, valueclass
 
 
@@ -104,7 +105,7 @@ def quota_view(key: str, obj: Object) -> QuotaView:
         lifetime=lifetime_of(obj),
         action=action_of(obj),
         warn_at=spec.get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
-        terminating="deletionTimestamp" in metadata,
+        terminating=is_terminating(obj),
         next_steps=NextSteps(Scope(spec["scope"]).is_requestable, spec.get("contact", "")),
     )
 
@@ -163,5 +164,5 @@ def binding_view_of(key: str, obj: Object) -> BindingView:
         secret=secret_of(obj),
         quota_keys=quota_keys(obj),
         allows_missing=allows_missing(obj),
-        terminating="deletionTimestamp" in obj["metadata"],
+        terminating=is_terminating(obj),
     )

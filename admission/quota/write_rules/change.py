@@ -3,12 +3,12 @@
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 
-from admission.attributes import is_terminating
 from admission.interface import ObjectWrite
 from admission.quota.dependencies import NO_KEYS, RequiredKeys
 from admission.quota.ledgers.balances import Balances
 from apis.meta.storage.record import NO_HEADER, Header, encode_body
 from apis.meta.storage.transaction import Snapshot, TooLarge
+from apis.meta.unstructured import is_terminating
 
 _RESERVED: Final = 1 / 16
 """The fraction of etcd's size limit that is reserved for the server's own fields and for ledgers."""

@@ -31,8 +31,9 @@ removal of the last user and step 4, the next leader finds the object.
 from collections.abc import Sequence
 from typing import Final
 
-from admission.attributes import Attributes, is_terminating
+from admission.attributes import Attributes
 from apis.garden.v1beta1.common.fields import is_protected
+from apis.meta.unstructured import is_terminating
 
 MAX_NAMED_USERS: Final = 10
 

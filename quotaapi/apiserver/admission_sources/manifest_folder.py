@@ -27,6 +27,7 @@ from admission.policy.registration.configuration_source import (
     Params,
     unknown_param_kind,
 )
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta import metrics
 from apis.meta.resource import Resource
 from apis.meta.values import Object
@@ -87,7 +88,7 @@ class ManifestSource(Followers):
         """
         given = self._manifests.named(NAMESPACE).get(name, {})
         metadata = given.get("metadata", {})
-        labels = {**metadata.get("labels", {}), "kubernetes.io/metadata.name": name}
+        labels = {**metadata.get("labels", {}), NAME_LABEL: name}
         return {
             "apiVersion": "v1",
             "kind": "Namespace",

@@ -15,7 +15,7 @@ from cachetools import TTLCache
 from admission.cluster_lookups import NamespacePhase
 from admission.policy.registration.configuration_source import Namespaces
 from apis.meta.types.names import dns1123_label
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import dict_at, is_terminating
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
@@ -136,7 +136,7 @@ def _namespace(item: Mapping[str, Any]) -> Namespace:
 
 def _phase(namespace: Mapping[str, Any]) -> NamespacePhase:
     """Returns the phase. A namespace with a deletionTimestamp is terminating, whatever its status says."""
-    if namespace["metadata"].get("deletionTimestamp"):
+    if is_terminating(namespace):
         return NamespacePhase.TERMINATING
     phase = namespace.get("status", {}).get("phase")
     return NamespacePhase.TERMINATING if phase == NamespacePhase.TERMINATING else NamespacePhase.ACTIVE

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at
 from quotaapi.apiserver.auth.request_header import RequestHeaders
@@ -24,7 +25,7 @@ from quotaapi.kube.keys import Key
 
 _log = logging.getLogger(__name__)
 
-NAMESPACE: Final = "kube-system"
+NAMESPACE: Final = SYSTEM_NAMESPACE
 NAME: Final = "extension-apiserver-authentication"
 COLLECTION: Final = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
 REREAD_SECONDS: Final = 60

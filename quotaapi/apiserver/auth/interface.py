@@ -8,13 +8,8 @@ from aiohttp import web
 from multidict import MultiMapping
 
 from admission.cluster_lookups import NamespaceLookup, ReferenceChecker
-from apis.meta.user import ANONYMOUS, UserInfo
+from apis.meta.user import ANONYMOUS, AUTHENTICATED, UNAUTHENTICATED, UserInfo
 from apis.meta.values import valueclass
-
-AUTHENTICATED = "system:authenticated"
-UNAUTHENTICATED = "system:unauthenticated"
-MASTERS = "system:masters"
-"""Users in this group bypass authorization and in-flight limits, so that they can always repair a cluster."""
 
 Subject = tuple[str, tuple[str, ...]]
 """The common name and the organizations of a certificate."""

@@ -3,15 +3,8 @@
 from pathlib import Path
 
 from admission.cluster_lookups import NamespacePhase
-from apis.meta.user import UserInfo
-from quotaapi.apiserver.auth.interface import (
-    ALLOWED,
-    AUTHENTICATED,
-    AccessControl,
-    Authenticator,
-    AuthorizationAttributes,
-    Decision,
-)
+from apis.meta.user import AUTHENTICATED, UserInfo
+from quotaapi.apiserver.auth.interface import ALLOWED, AccessControl, Authenticator, AuthorizationAttributes, Decision
 from quotaapi.apiserver.auth.peer_certificates import ClientCertificateAuthenticator, PeerVerifier
 from quotaapi.apiserver.auth.token_file import TokenFileAuthenticator
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from apis.meta.types.names import dns1123_label, dns1123_subdomain
-from apis.meta.user import UserInfo, tenant_of
+from apis.meta.user import MASTERS, UserInfo, tenant_of
 from apis.meta.values import Object
-from quotaapi.apiserver.auth.interface import MASTERS, AuthorizationAttributes, Decision
+from quotaapi.apiserver.auth.interface import AuthorizationAttributes, Decision
 from quotaapi.kube.kube_api import METADATA_ONLY, KubeApi, ReadForbidden
 from quotaapi.kube.review_cache import TTL_SECONDS, ReviewCache
 

@@ -24,6 +24,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from apis.meta.user import MASTERS
 from quotaapi.https.pki import (
     KeyPair,
     LeafTemplate,
@@ -35,7 +36,7 @@ from quotaapi.https.pki import (
     subject,
 )
 
-_ADMIN = LeafTemplate(subject("admin", "system:masters"), (ExtendedKeyUsageOID.CLIENT_AUTH,))
+_ADMIN = LeafTemplate(subject("admin", MASTERS), (ExtendedKeyUsageOID.CLIENT_AUTH,))
 
 
 @dataclass(frozen=True, slots=True)

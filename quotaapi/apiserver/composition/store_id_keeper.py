@@ -23,7 +23,7 @@ import logging
 from typing import TYPE_CHECKING, Final
 
 from apis.meta.storage.transaction import TransactionError
-from apis.meta.unstructured import list_at, text_at
+from apis.meta.unstructured import owners_of, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.storage_backend import Storage
 from quotaapi.kube.errors import KubeError, NotFound
@@ -86,7 +86,7 @@ class StoreIdKeeper:
             # This protects the running server even if the ConfigMap can't be written.
             self._store.id_check.expect(store_id)
             await self._record(client, store_id, config_map)
-        elif list_at(config_map, "metadata", "ownerReferences"):
+        elif owners_of(config_map):
             patch = {"metadata": {"ownerReferences": None}}
             await client.request("PATCH", self._path, patch, content_type="application/merge-patch+json")
 

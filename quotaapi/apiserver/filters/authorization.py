@@ -11,7 +11,8 @@ from apis.meta import errors, metrics
 from apis.meta.resource import Resource
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.selectors import FieldSelector
-from quotaapi.apiserver.auth.interface import ALLOWED, MASTERS, Authorizer, Decision
+from apis.meta.user import MASTERS
+from quotaapi.apiserver.auth.interface import ALLOWED, Authorizer, Decision
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo

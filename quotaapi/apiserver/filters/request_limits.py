@@ -32,9 +32,9 @@ from aiohttp import web
 
 from apis.meta import errors
 from apis.meta.request_cost import TICKET, Ticket
-from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB, is_service_account
+from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB, MASTERS, is_service_account
 from apis.meta.values import GroupVersion
-from quotaapi.apiserver.auth.interface import MASTERS, Authorizer, Identify
+from quotaapi.apiserver.auth.interface import Authorizer, Identify
 from quotaapi.apiserver.endpoints.request.body import decoding_weight
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler, read_body
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo

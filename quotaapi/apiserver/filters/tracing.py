@@ -7,7 +7,8 @@ from aiohttp import web
 
 from apis.meta import trace
 from apis.meta.trace import Trace
-from quotaapi.apiserver.auth.interface import MASTERS, Identify
+from apis.meta.user import MASTERS
+from quotaapi.apiserver.auth.interface import Identify
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 

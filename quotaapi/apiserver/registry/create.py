@@ -25,6 +25,7 @@ from apis.meta.errors import StatusError
 from apis.meta.fieldmanager.managed_fields import Entries
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Committed, TransactionConflict
+from apis.meta.unstructured import is_terminating
 from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.registry import decoding, metadata, prepare
@@ -221,7 +222,7 @@ def _check_version(obj: Object) -> None:
 
 
 def _taken(existing: Record) -> NameTakenError:
-    return NameTakenError(terminating="deletionTimestamp" in existing.object()["metadata"])
+    return NameTakenError(terminating=is_terminating(existing.object()))
 
 
 def _no_unique_name(refusal: StatusError) -> StatusError:

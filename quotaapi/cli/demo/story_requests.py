@@ -11,6 +11,7 @@ from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GARDEN_V1BETA1
 from apis.meta.types.times import format_rfc3339
+from apis.meta.user import service_account
 from apis.meta.values import Object
 from quotaapi import __version__
 from quotaapi.cli.demo.company import ALLOCATABLE, HUB, MEMBER, MEMBER_NAMESPACES
@@ -19,7 +20,7 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims.claim_format import claim_name
 
-METER_USER: Final = "system:serviceaccount:quotaapi:quotaapi-meter"
+METER_USER: Final = service_account("quotaapi", "quotaapi-meter").name
 
 _PLURALS: Final = {resource.kind: resource.plural for resource in RESOURCES}
 

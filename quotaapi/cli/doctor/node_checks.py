@@ -5,10 +5,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import some_names
-from apis.meta.unstructured import at, dict_at, list_at
+from apis.kubernetes.nodes import is_node_lost, is_node_ready, may_run_on
+from apis.kubernetes.pods import has_finished, is_pod_ready, node_of
+from apis.meta.unstructured import at, list_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import Finding, error, skipped, warning
-from quotaapi.cli.doctor.pods import is_ready, node_of, readiness
 from quotaapi.cli.doctor.state import ETCD, METER, SERVERS, ClusterState
 
 _OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
@@ -16,18 +17,14 @@ _OUT_OF_SERVICE: Final = "node.kubernetes.io/out-of-service"
 
 def check_nodes(state: ClusterState) -> Iterator[Finding]:
     """Yields an error for each unready node that has some of quotaapi's pods, and one warning for other dead nodes."""
-    unfinished = [
-        pod
-        for pod in (*state.pods, *state.terminating_pods)
-        if at(pod, "status", "phase") not in ("Succeeded", "Failed")
-    ]
+    unfinished = [pod for pod in (*state.pods, *state.terminating_pods) if not has_finished(pod)]
     others = []
     for name, node in state.nodes.items():
-        if is_ready(node) or any(taint["key"] == _OUT_OF_SERVICE for taint in list_at(node, "spec", "taints")):
+        if is_node_ready(node) or any(taint["key"] == _OUT_OF_SERVICE for taint in list_at(node, "spec", "taints")):
             continue
         if pods := sorted(pod["metadata"]["name"] for pod in unfinished if node_of(pod) == name):
             yield _unready_node(node, pods)
-        elif readiness(node) == "Unknown":
+        elif is_node_lost(node):
             others.append(name)
     if others:
         problem = f"These nodes have stopped responding, and their pods may still use quota: {some_names(others)}."
@@ -37,7 +34,7 @@ def check_nodes(state: ClusterState) -> Iterator[Finding]:
 def _unready_node(node: Object, pods: list[str]) -> Finding:
     name = node["metadata"]["name"]
     affected = f"These pods are on it: {', '.join(pods)}."
-    if readiness(node) != "Unknown":
+    if not is_node_lost(node):
         remedy = "Find out why, and then repair or drain it:"
         return error(
             "NodeNotReady", f"The node {name} isn't ready. {affected}", remedy, f"kubectl describe node {name}"
@@ -59,7 +56,7 @@ def check_spreading(state: ClusterState) -> Iterator[Finding]:
     for component in (ETCD, SERVERS, METER):
         pods = state.pods_of(component)
         wanted = at(state.workloads, component, "spec", "replicas") or 0
-        if sum(map(is_ready, pods)) < max(wanted, len(pods)):
+        if sum(map(is_pod_ready, pods)) < max(wanted, len(pods)):
             yield skipped(f"Some pods of {component} aren't ready.")
         elif len(pods) > 1:
             yield from _crowding(state, component, pods)
@@ -83,16 +80,10 @@ def _crowding(state: ClusterState, component: str, pods: list[Object]) -> Iterat
 
 
 def _accepts(node: Object, pod: Object) -> bool:
-    """Reports whether a pod could run on a node, judging by its node selector and its tolerations."""
-    if not is_ready(node) or at(node, "spec", "unschedulable"):
+    """Reports whether a pod's replacement could be scheduled on a node."""
+    if not is_node_ready(node) or at(node, "spec", "unschedulable"):
         return False
-    if not dict_at(pod, "spec", "nodeSelector").items() <= dict_at(node, "metadata", "labels").items():
-        return False
-    taints = [taint for taint in list_at(node, "spec", "taints") if taint["effect"] != "PreferNoSchedule"]
-    tolerations = list_at(pod, "spec", "tolerations")
-    return all(any(_tolerates(toleration, taint) for toleration in tolerations) for taint in taints)
-
-
-def _tolerates(toleration: Object, taint: Object) -> bool:
-    has_value = toleration.get("operator") == "Exists" or toleration.get("value") == taint.get("value")
-    return has_value and all(toleration.get(field) in (None, taint[field]) for field in ("key", "effect"))
+    try:
+        return may_run_on(pod["spec"] | {"nodeName": ""}, node)
+    except ValueError:
+        return True  # An affinity that can't be evaluated must not hide the warning.

@@ -4,7 +4,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
+from apis.kubernetes.nodes import is_node_ready
+from apis.kubernetes.pods import is_pod_ready, node_of
+from apis.meta.unstructured import dict_at, find_condition, is_terminating, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import Finding, Severity, error
 from quotaapi.cli.doctor.state import ETCD, ClusterState
@@ -21,22 +23,9 @@ _GENERATED_SECRETS: Final = (ETCD, f"{NAME}-serving")
 _QUOTED_CHARACTERS: Final = 600
 
 
-def readiness(obj: Object) -> str:
-    """Returns the status of the `Ready` condition of a pod or a node."""
-    return text_at(find_condition(obj.get("status"), "Ready"), "status")
-
-
-def is_ready(obj: Object) -> bool:
-    return readiness(obj) == "True"
-
-
-def node_of(pod: Object) -> str:
-    return text_at(pod, "spec", "nodeName")
-
-
 def is_down(state: ClusterState, name: str) -> bool:
     """Reports whether a Deployment exists, but has no ready pod."""
-    return name in state.workloads and not any(map(is_ready, state.pods_of(name)))
+    return name in state.workloads and not any(map(is_pod_ready, state.pods_of(name)))
 
 
 def run_now(state: ClusterState, cron_job: str) -> str:
@@ -53,7 +42,7 @@ def deployment_problem(state: ClusterState, name: str) -> Finding | None:
             return error("ImportMode", problem, "Finish the import, and set the Helm value importMode=false.")
         return error("ScaledDown", problem, "Start it again:", f"{state.kubectl} scale deploy/{name} --replicas=2")
     pods = state.pods_of(name)
-    ready = sum(map(is_ready, pods))
+    ready = sum(map(is_pod_ready, pods))
     if ready >= max(wanted, len(pods)):
         return None
     cause = first_cause(state, pods)
@@ -66,7 +55,7 @@ def deployment_problem(state: ClusterState, name: str) -> Finding | None:
 
 def first_cause(state: ClusterState, pods: Sequence[Object]) -> Finding:
     """Returns the most specific reason why a component with these pods has too few ready ones."""
-    unready = [pod for pod in pods if not is_ready(pod)]
+    unready = [pod for pod in pods if not is_pod_ready(pod)]
     for pod in unready:
         if cause := next(obstacles(state, pod), None) or _crash(state, pod):
             return cause
@@ -86,7 +75,7 @@ def first_cause(state: ClusterState, pods: Sequence[Object]) -> Finding:
 def obstacles(state: ClusterState, pod: Object) -> Iterator[Finding]:
     """Yields whatever keeps a pod from starting, with causes before their effects."""
     name = pod["metadata"]["name"]
-    if (node := state.nodes.get(node_of(pod))) and not is_ready(node):
+    if (node := state.nodes.get(node_of(pod))) and not is_node_ready(node):
         yield error("OnUnreadyNode", f"The pod {name} is on the node {node_of(pod)}.", "Fix that node first.")
     yield from volume_problems(state, pod)
     scheduled = find_condition(pod.get("status"), "PodScheduled") or {}
@@ -121,7 +110,7 @@ def volume_problems(state: ClusterState, pod: object) -> Iterator[Finding]:
         claim = state.volume_claims.get(name)
         phase = text_at(claim, "status", "phase")
         storage_class = text_at(claim, "spec", "storageClassName")
-        if claim is None or phase == "Lost" or at(claim, "metadata", "deletionTimestamp"):
+        if claim is None or phase == "Lost" or is_terminating(claim):
             what = "doesn't exist" if claim is None else "has lost its volume or is being deleted"
             yield error(VOLUME_LOST, f"The PersistentVolumeClaim {name} {what}.", "Create it again.")
         elif phase == "Pending" and storage_class not in state.storage_classes:

@@ -7,7 +7,7 @@ from typing import Final
 from apis.garden.v1beta1.metering.meter import OBSERVE
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, NO_HEARTBEAT, is_emergency, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
-from apis.meta.unstructured import at, find_condition, text_at
+from apis.meta.unstructured import at, find_condition, is_condition_true, owners_of, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, Severity, error, skipped, warning
 from quotaapi.cli.doctor.pods import UNREADY, deployment_problem, is_down, last_failure, obstacles, run_now
@@ -89,7 +89,7 @@ def _refused_credential(state: ClusterState) -> Finding:
 def check_meter(state: ClusterState) -> Iterator[Finding]:
     if METER not in state.workloads:
         # Only the chart's meter gives the webhook configuration an owner.
-        if at(state.webhook_configuration, "metadata", "ownerReferences") or state.hub or _is_silent(state):
+        if owners_of(state.webhook_configuration) or state.hub or _is_silent(state):
             remedy = "Start it, for example with `helm upgrade`."
             yield error("MeterMissing", "The meter isn't running in this cluster.", remedy)
         else:
@@ -153,14 +153,14 @@ def check_jobs(state: ClusterState) -> Iterator[Finding]:
     for job in state.jobs:
         name = job["metadata"]["name"]
         pods = [pod for pod in state.pods if at(pod, "metadata", "labels", "job-name") == name]
-        if _has_condition(job, "Failed"):
+        if is_condition_true(job, "Failed"):
             if _found_violations(job) or not _has_succeeded_since(state, job):
                 yield _failed_job(state, job, pods)
             continue
         pending = [pod for pod in pods if at(pod, "status", "phase") == "Pending"]
         if cause := next((cause for pod in pending for cause in obstacles(state, pod)), None):
             yield replace(cause, problem=f"The Job {name} can't start. {cause.problem}")
-        elif (failure := _failure_of(pods)) and not _has_condition(job, "Complete"):
+        elif (failure := _failure_of(pods)) and not is_condition_true(job, "Complete"):
             problem = f"The Job {name} is retrying after a failure: {failure}"
             yield warning("JobRetrying", problem, "Run this command again in a few minutes.")
 
@@ -192,10 +192,6 @@ def _component(job: Object) -> str:
     return component_of(job["spec"]["template"]) or text_at(job, "metadata", "name")
 
 
-def _has_condition(job: Object, kind: str) -> bool:
-    return text_at(find_condition(job.get("status"), kind), "status") == "True"
-
-
 def _was_final(job: Object) -> bool:
     """Reports whether a Job's exit code said that trying again wouldn't help."""
     return text_at(find_condition(job["status"], "Failed"), "reason") == "PodFailurePolicy"
@@ -209,7 +205,7 @@ def _found_violations(job: Object) -> bool:
 def _has_succeeded_since(state: ClusterState, job: Object) -> bool:
     return any(
         _component(other) == _component(job)
-        and _has_condition(other, "Complete")
+        and is_condition_true(other, "Complete")
         and other["metadata"]["creationTimestamp"] > job["metadata"]["creationTimestamp"]
         for other in state.jobs
     )

@@ -10,6 +10,8 @@ from apis.garden.v1beta1.metering.cluster_reports import excluded_namespaces, re
 from apis.garden.v1beta1.metering.meter_prices import shadowed_prices
 from apis.garden.v1beta1.metering.meter_status import EARLIER_WRITES, is_emergency, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
+from apis.kubernetes import kueue
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -17,7 +19,6 @@ from quotaapi.cli.doctor.dependencies import critical_daemon_sets, dependencies,
 from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, error, skipped, warning
 from quotaapi.cli.doctor.serving_checks import is_meter_down
 from quotaapi.cli.doctor.state import DELETION_POLICY, METER, SERVERS, ClusterState
-from quotaapi.kube import kueue
 
 _EXCLUSION_HINT: Final = "Pods in that namespace are then neither limited nor billed."
 
@@ -240,7 +241,7 @@ def _selected_namespaces(state: ClusterState, meter: Object) -> set[str]:
     return {
         name
         for name, labels in state.namespaces.items()
-        if name not in ("kube-system", state.namespace) and _selects(meter["spec"], labels)
+        if name not in (SYSTEM_NAMESPACE, state.namespace) and _selects(meter["spec"], labels)
     }
 
 

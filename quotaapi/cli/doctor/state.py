@@ -12,15 +12,16 @@ from uuid import uuid4
 from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.wire.bill import RawGap
 from apis.group import GARDEN_V1BETA1, GROUP, VERSION
+from apis.kubernetes import kueue
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.clock import utc_now
-from apis.meta.unstructured import at, dict_at, list_at, text_at
+from apis.meta.unstructured import at, dict_at, is_terminating, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
 from quotaapi.cli.doctor.retries import Retries, read_retries
 from quotaapi.cli.join import member
 from quotaapi.cli.register.objects import NAME
 from quotaapi.console.client.hub import HubInfo, find_hub
-from quotaapi.kube import kueue
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound
 from quotaapi.kube.keys import Key, key_of
@@ -164,14 +165,12 @@ async def read_state(client: KubeClient) -> ClusterState:
     state = ClusterState(
         nodes={node["metadata"]["name"]: node for node in nodes},
         namespaces={
-            obj["metadata"]["name"]: dict_at(obj, "metadata", "labels")
-            for obj in namespaces
-            if "deletionTimestamp" not in obj["metadata"]
+            obj["metadata"]["name"]: dict_at(obj, "metadata", "labels") for obj in namespaces if not is_terminating(obj)
         },
         namespace=text_at(api_service, "spec", "service", "namespace") or await _installed_in(client),
         storage_classes=set(await _by_name(client, "/apis/storage.k8s.io/v1/storageclasses")),
         api_service=api_service,
-        cluster_uid=text_at(await find(client, "/api/v1/namespaces/kube-system"), "metadata", "uid"),
+        cluster_uid=text_at(await find(client, f"/api/v1/namespaces/{SYSTEM_NAMESPACE}"), "metadata", "uid"),
         webhook_configuration=next(iter(ours), None),
         other_webhooks=[webhook for obj in others for webhook in list_at(obj, "webhooks")],
         policy_bindings={name: binding for name, binding in bindings.items() if name.startswith(f"{NAME}-")},
@@ -285,8 +284,8 @@ async def _with_own_namespace(client: KubeClient, state: ClusterState) -> Cluste
             **await _by_name(client, f"/apis/apps/{ours}/statefulsets"),
             **await _by_name(client, f"/apis/batch/{ours}/cronjobs"),
         },
-        pods=[pod for pod in pods if "deletionTimestamp" not in pod["metadata"]],
-        terminating_pods=[pod for pod in pods if "deletionTimestamp" in pod["metadata"]],
+        pods=[pod for pod in pods if not is_terminating(pod)],
+        terminating_pods=[pod for pod in pods if is_terminating(pod)],
         jobs=await _items(client, f"/apis/batch/{ours}/jobs"),
         volume_claims=await _by_name(client, f"/api/{ours}/persistentvolumeclaims"),
         secrets={secret["metadata"]["name"] for secret in list_at(secrets.body, "items")},

@@ -5,6 +5,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
+from apis.kubernetes.pods import is_pod_ready
 from apis.meta.encoding import codec
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import at, list_at, text_at
@@ -19,7 +20,6 @@ from quotaapi.cli.doctor.pods import (
     VOLUME_LOST,
     claims_of,
     first_cause,
-    is_ready,
     run_now,
     volume_problems,
 )
@@ -140,7 +140,7 @@ def _members(state: ClusterState) -> int:
 
 
 def _ready_members(state: ClusterState) -> int:
-    return sum(map(is_ready, state.pods_of(ETCD)))
+    return sum(map(is_pod_ready, state.pods_of(ETCD)))
 
 
 def _has_quorum(state: ClusterState) -> bool:

@@ -6,6 +6,7 @@ from typing import Final
 from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION, is_hub, is_retiring, shoot_of_cluster
 from apis.garden.v1beta1.register import SHOOT
 from apis.group import GROUP, VERSION
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
 from quotaapi.cli.join.member import LABEL, JoinFailed, Member
@@ -31,7 +32,7 @@ async def desired_objects(client: KubeClient, member: Member, namespaces: Sequen
     it was given before, so that rotating a token never widens its permissions.
     """
     stored = await find(client, path_of(member.metered_cluster()))
-    system = await find(client, "/api/v1/namespaces/kube-system")
+    system = await find(client, f"/api/v1/namespaces/{SYSTEM_NAMESPACE}")
     if is_hub(stored, text_at(system, "metadata", "uid")):
         raise JoinFailed(f"{member.name} is the hub's own name: choose another one for the member")
     if is_retiring(stored):

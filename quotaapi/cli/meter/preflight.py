@@ -10,6 +10,7 @@ from typing import Final
 
 from apis.garden.v1beta1.metering.meteredcluster import shoot_of_cluster
 from apis.group import GROUP, VERSION
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from quotaapi.cli.connection_flags import kubeconfig_of
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError, KubeUnavailable, NotFound, Refused, Unauthorized
@@ -24,7 +25,6 @@ from quotaapi.meter.installation.uninstall import installed_for
 
 _log = logging.getLogger(__name__)
 
-SYSTEM: Final = "kube-system"
 USUAL_NAMESPACE: Final = "quotaapi"
 
 SHOOT_NAMESPACE: Final = "kube-node-lease"
@@ -50,16 +50,16 @@ def object_name(*, is_shoot: bool) -> str:
 
 def own_namespace(options: argparse.Namespace, cluster: KubeClient, *, is_shoot: bool) -> str:
     is_inside = options.service or _kubeconfig(options.kubeconfig) is None
-    outside = SHOOT_NAMESPACE if is_shoot else SYSTEM
+    outside = SHOOT_NAMESPACE if is_shoot else SYSTEM_NAMESPACE
     return str(options.namespace or (cluster.namespace if is_inside else outside))
 
 
 async def cluster_uid(cluster: KubeClient) -> str:
     """Returns the uid of kube-system, which identifies a cluster. Raises InstallationError or KubeError."""
-    system = await find_by_list(cluster, "/api/v1/namespaces", SYSTEM)
+    system = await find_by_list(cluster, "/api/v1/namespaces", SYSTEM_NAMESPACE)
     if system is None:
         raise InstallationError(
-            f"{cluster.server} has no namespace {SYSTEM}: --kubeconfig must point to the cluster "
+            f"{cluster.server} has no namespace {SYSTEM_NAMESPACE}: --kubeconfig must point to the cluster "
             "to meter; use --quota-kubeconfig for a stand-alone server"
         )
     return str(system["metadata"]["uid"])
@@ -89,7 +89,7 @@ async def discover(options: argparse.Namespace, cluster: KubeClient, server: Kub
         url=options.url or "",
         service=service,
         port=port,
-        exempt=frozenset({SYSTEM, namespace, server_namespace, *options.exclude_namespace} - {""}),
+        exempt=frozenset({SYSTEM_NAMESPACE, namespace, server_namespace, *options.exclude_namespace} - {""}),
         owner=options.owner,
         cluster_uid=uid,
         shoot=shoot,

@@ -17,7 +17,7 @@ from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.metering.meter import METER, PODS, group_and_resource
 from apis.meta.encoding import codec
-from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
+from apis.meta.unstructured import dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.meter.pricing.price import Price
 from quotaapi.meter.pricing.pricer import Pricer
@@ -98,7 +98,7 @@ def _is_of(obj: Object, group: str, resource: str) -> bool:
     """
     kind = text_at(obj, "kind").lower()
     plurals = (kind, f"{kind}s", f"{kind}es", f"{kind[:-1]}ies")
-    return text_at(obj, "apiVersion").rpartition("/")[0] == group and resource in plurals
+    return group_of(obj) == group and resource in plurals
 
 
 def _read_meters(file: Path) -> list[Object]:

@@ -21,7 +21,7 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final
 
-from apis.meta.unstructured import at, find_condition, text_at
+from apis.meta.unstructured import at, find_condition, is_condition_true, text_at
 from apis.meta.values import Object
 from quotaapi.cli.register.apply import RegistrationFailed, apply
 from quotaapi.cli.register.certificate_check import check_bundle, check_chain
@@ -116,7 +116,7 @@ def _has_ready_replica(deployment: Object | None) -> bool:
 
 
 def _is_available(registered: Object | None) -> bool:
-    return text_at(find_condition(at(registered, "status"), "Available"), "status") == "True"
+    return is_condition_true(registered, "Available")
 
 
 async def _poll(client: KubeClient, path: str, is_done: Callable[[Object | None], bool], seconds: int) -> Object | None:

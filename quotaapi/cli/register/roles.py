@@ -24,8 +24,9 @@ from apis.garden.v1beta1.register import (
 )
 from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
 from apis.group import GROUP
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.resource import Resource, Writers
-from apis.meta.user import EXEMPTING_RESOURCE, EXEMPTING_VERB
+from apis.meta.user import AUTHENTICATED, EXEMPTING_RESOURCE, EXEMPTING_VERB
 from apis.meta.values import Object
 from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
 from quotaapi.apiserver.tenants.limits import SEPARATING_VERB
@@ -40,7 +41,7 @@ _CLUSTER_CONTROLLERS = (
     # The controllers share this user if kube-controller-manager doesn't use service account credentials.
     {"kind": "User", "name": "system:kube-controller-manager", "apiGroup": _RBAC},
     *(
-        {"kind": "ServiceAccount", "name": name, "namespace": "kube-system"}
+        {"kind": "ServiceAccount", "name": name, "namespace": SYSTEM_NAMESPACE}
         for name in ("generic-garbage-collector", "namespace-controller", "resourcequota-controller")
     ),
 )
@@ -171,7 +172,7 @@ def _public_readers(name: str) -> Sequence[Object]:
 
     Each public kind gets one role and one binding.
     """
-    everyone = {"kind": "Group", "name": "system:authenticated", "apiGroup": _RBAC}
+    everyone = {"kind": "Group", "name": AUTHENTICATED, "apiGroup": _RBAC}
     objects: list[Object] = []
     for resource in RESOURCES:
         if resource.readers == "authenticated":
@@ -267,7 +268,7 @@ def _authentication_reader(name: str, account: Mapping[str, str]) -> Object:
     return {
         "apiVersion": f"{_RBAC}/v1",
         "kind": "RoleBinding",
-        "metadata": {"name": f"{name}:authentication-reader", "namespace": "kube-system"},
+        "metadata": {"name": f"{name}:authentication-reader", "namespace": SYSTEM_NAMESPACE},
         "roleRef": {"apiGroup": _RBAC, "kind": "Role", "name": "extension-apiserver-authentication-reader"},
         "subjects": [dict(account)],
     }

@@ -18,6 +18,7 @@ from apis.garden.v1beta1.gardener.secretbindings import quotas_of
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits, is_requestable
 from quotaapi.console.text.names import quota_name_of
@@ -93,7 +94,7 @@ def headroom_of(applied: Sequence[RawAppliedQuota], binding: str = "", bindings:
         tightest.setdefault(applied_limit.metric, applied_limit)
     existing = {quota_of(quota) for quota in applied}
     closed = any(binding in quota["status"].get("terminatingBindings", ()) for quota in quotas) or any(
-        "deletionTimestamp" in obj["metadata"] or not existing.issuperset(quotas_of(obj))
+        is_terminating(obj) or not existing.issuperset(quotas_of(obj))
         for obj in bindings
         if obj["metadata"]["name"] == binding
     )

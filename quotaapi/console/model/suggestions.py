@@ -27,6 +27,7 @@ from apis.garden.v1beta1.common.metric_names import ACCELERATORS, counts_as
 from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.kubernetes.namespaces import NAME_LABEL, SYSTEM_NAMESPACE
 from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
 from apis.meta.types.quantity import NANOS
@@ -35,9 +36,7 @@ from quotaapi.console.client.calls import new_object
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.text.names import namespace_and_name
 
-_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _METERED_LABEL: Final = "quota.garden.sapcloud.io/metered"
-_NEVER_METERED: Final = "kube-system"
 _GIBIBYTE: Final = 2**30
 
 
@@ -58,7 +57,7 @@ class SuggestionQuery:
     def label(self) -> str:
         """The key of the label by which each quota selects its namespaces."""
         if self.group_by == BY_NAMESPACE:
-            return _NAME_LABEL
+            return NAME_LABEL
         return self.group_by.removeprefix(LABEL_PREFIX)
 
 
@@ -90,7 +89,7 @@ def suggest(
     existing: Sequence[RawQuota],
 ) -> Suggestions:
     """Suggests quotas, given each namespace's `usage` and `labels`, and the `existing` Quotas."""
-    usage = [row for row in usage if row.name != _NEVER_METERED]
+    usage = [row for row in usage if row.name != SYSTEM_NAMESPACE]
     metrics = query.metrics or _default_metrics(usage)
     groups = _groups(query, usage, labels)
     unlabelled = groups.pop("", _Group())
@@ -129,7 +128,7 @@ def _expects_pods(query: SuggestionQuery, group: _Group, labels: Mapping[str, Ma
     """Reports whether a group without usage belongs to a team, unlike a namespace such as `kube-public`."""
     return any(
         query.group_by != BY_NAMESPACE or labels.get(name, {}).get(_METERED_LABEL) == "true"
-        for name in group.namespaces - {_NEVER_METERED}
+        for name in group.namespaces - {SYSTEM_NAMESPACE}
     )
 
 
@@ -171,7 +170,7 @@ def _groups(
     """
 
     def value_of(namespace: str) -> str:
-        is_name = query.label == _NAME_LABEL
+        is_name = query.label == NAME_LABEL
         return namespace if is_name else labels.get(namespace, {}).get(query.label, "")
 
     groups: dict[str, _Group] = {}
@@ -188,9 +187,9 @@ def _groups(
 
 def _quota(query: SuggestionQuery, value: str, group: _Group, metrics: Sequence[str]) -> Object:
     selector: Object = {"matchLabels": {query.label: value}}
-    if _NEVER_METERED in group.namespaces:
+    if SYSTEM_NAMESPACE in group.namespaces:
         # A quota that selects this namespace would never report that it is enforced.
-        exclusion = {"key": _NAME_LABEL, "operator": "NotIn", "values": [_NEVER_METERED]}
+        exclusion = {"key": NAME_LABEL, "operator": "NotIn", "values": [SYSTEM_NAMESPACE]}
         selector["matchExpressions"] = [exclusion]
     spec = {
         "action": Action.WARN.value,

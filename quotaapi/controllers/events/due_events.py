@@ -22,7 +22,7 @@ from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED, PENDING
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import at, find_condition
+from apis.meta.unstructured import at, find_condition, is_terminating
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 
@@ -111,7 +111,7 @@ def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
     """
     expires = parse_rfc3339(shoot["metadata"]["annotations"][EXPIRATION])
     hours = _due_notice(expires, now)
-    if not hours or "deletionTimestamp" in shoot["metadata"]:
+    if not hours or is_terminating(shoot):
         return None
     happened = expires - timedelta(hours=hours)
     span = "1 hour" if hours == 1 else f"{hours} hours"

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.register import QUOTA_CLAIM
 from apis.meta import metrics
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import is_terminating, text_at
 from apis.meta.values import Object
 from quotaapi.controllers.runtime.context import ControllerContext, controller_user
 from quotaapi.controllers.runtime.controller import Controller, Watch, object_controller
@@ -43,4 +43,4 @@ async def _expire(context: ControllerContext, claim: Record) -> Again:
 def _expires_at(claim: Object) -> datetime | None:
     """Returns a claim's expiration time, or None if it has none or is already being deleted."""
     time = text_at(claim, "spec", "expirationTime")
-    return parse_rfc3339(time) if time and "deletionTimestamp" not in claim["metadata"] else None
+    return parse_rfc3339(time) if time and not is_terminating(claim) else None

@@ -16,7 +16,7 @@ from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED, PENDING
 from apis.garden.v1beta1.register import QUOTA_REQUEST
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import is_terminating, text_at
 from apis.meta.values import Object
 from quotaapi.controllers.runtime.context import ControllerContext, controller_user
 from quotaapi.controllers.runtime.controller import Controller, Watch, object_controller
@@ -63,7 +63,7 @@ def _terms(request: Object) -> object:
 def _ends_at(request: Object) -> datetime | None:
     """Returns the time at which a granted or pending QuotaRequest expires, or None if it never does."""
     phase = text_at(request, "status", "phase")
-    if phase == GRANTED and "deletionTimestamp" in request["metadata"]:
+    if phase == GRANTED and is_terminating(request):
         return datetime.min.replace(tzinfo=UTC)
     terms = ("status", "granted") if phase == GRANTED else ("spec",)
     until = text_at(request, *terms, "expirationTime")

@@ -8,7 +8,7 @@ from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, EXPIRED
 from apis.garden.v1beta1.register import QUOTA_REQUEST
 from apis.meta.storage.record import Record
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import list_at, text_at
+from apis.meta.unstructured import is_terminating, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.controllers.quotas.grant_expiration import USER
 from quotaapi.controllers.runtime.context import ControllerContext
@@ -38,7 +38,7 @@ def _kept_until(request: Object) -> datetime | None:
     """
     metadata = request["metadata"]
     phase = text_at(request, "status", "phase")
-    if phase not in (DENIED, EXPIRED) or "deletionTimestamp" in metadata:
+    if phase not in (DENIED, EXPIRED) or is_terminating(request):
         return None
     times = (
         metadata["creationTimestamp"],

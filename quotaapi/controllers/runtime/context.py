@@ -15,7 +15,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor
 from apis.meta.token_bucket import TokenBucket
-from apis.meta.user import UserInfo
+from apis.meta.user import AUTHENTICATED, UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
 from quotaapi.apiserver.registry.store import Store
@@ -34,7 +34,7 @@ class WriteRunner(Protocol):
 
 def controller_user(name: str) -> UserInfo:
     """Returns the user identity that admission sees for a controller's requests."""
-    return UserInfo(f"system:quotaapi:{name}", ("system:authenticated",))
+    return UserInfo(f"system:quotaapi:{name}", (AUTHENTICATED,))
 
 
 @dataclass(frozen=True, slots=True)

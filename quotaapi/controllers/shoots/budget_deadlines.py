@@ -32,6 +32,7 @@ from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE, SHOOT
 from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.storage.record import InconsistentRecord, Record
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.quotas.usage_refresh import ledger_and_quota
@@ -152,5 +153,4 @@ def _shoots_by_namespace(reader: Reader, quota: QuotaView) -> Iterator[tuple[str
 
 
 def _differs(shoot: Object, quotas: set[tuple[str, str]]) -> bool:
-    is_terminating = "deletionTimestamp" in shoot["metadata"]
-    return not is_terminating and deadlines_of(annotations_of(shoot)).keys() != quotas
+    return not is_terminating(shoot) and deadlines_of(annotations_of(shoot)).keys() != quotas

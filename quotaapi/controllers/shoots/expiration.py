@@ -16,6 +16,7 @@ from apis.garden.v1beta1.common.fields import EXPIRING
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta import metrics
 from apis.meta.storage.record import Record
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 from quotaapi.controllers.events.due_events import expiration_notice, expired_event, next_notice
 from quotaapi.controllers.runtime.context import ControllerContext
@@ -62,4 +63,4 @@ async def _expire(context: ControllerContext, recorder: EventRecorder | None, re
 
 def _expires_at(shoot: Object) -> datetime | None:
     """Returns a shoot's expiration time, or None if it has none or is already being deleted."""
-    return None if "deletionTimestamp" in shoot["metadata"] else expiration_of(shoot)
+    return None if is_terminating(shoot) else expiration_of(shoot)

@@ -17,7 +17,7 @@ from apis.garden.v1beta1.wire.quotaclaim import RawEviction, RawNode, RawNodeLab
 from apis.group import GROUP
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import is_terminating, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
@@ -104,7 +104,7 @@ def parse_claim(obj: Object) -> Claim:
         metadata["resourceVersion"],
         ClaimState(asked, observed, requests, running, _parse_node(status), uid, parts),
         tuple(metadata.get("finalizers") or ()),
-        "deletionTimestamp" in metadata,
+        is_terminating(obj),
         stored_attribution(claim),
         _parse_eviction(status),
     )

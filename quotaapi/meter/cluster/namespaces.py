@@ -12,8 +12,9 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
+from apis.kubernetes.namespaces import NAME_LABEL, SYSTEM_NAMESPACE
 from apis.meta.types.names import dns1123_label
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at, is_terminating, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import NotFound
@@ -23,10 +24,8 @@ from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.settings import MeterSettings
 
-NAME_LABEL: Final = "kubernetes.io/metadata.name"
-
 _NAMESPACES: Final = ApiResource("", "v1", "namespaces")
-_SYSTEM: Final = Key("", "kube-system")
+_SYSTEM: Final = Key("", SYSTEM_NAMESPACE)
 
 Labels = Mapping[str, str]
 
@@ -41,7 +40,7 @@ class Namespace(NamedTuple):
 
 def _parse(obj: Object) -> Namespace:
     metadata = obj["metadata"]
-    return Namespace(dict_at(metadata, "labels"), text_at(metadata, "uid"), "deletionTimestamp" in metadata)
+    return Namespace(dict_at(metadata, "labels"), text_at(metadata, "uid"), is_terminating(obj))
 
 
 class Namespaces:

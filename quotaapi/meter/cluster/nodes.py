@@ -21,8 +21,9 @@ from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.metering.meteredcluster import MAX_ALLOCATABLE
+from apis.kubernetes.nodes import is_node_lost
 from apis.meta.types.quantity import text_of
-from apis.meta.unstructured import dict_at, find_condition
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden
@@ -109,10 +110,9 @@ class Nodes:
     def _convert(self, node: Object) -> Node:
         labels = dict_at(node, "metadata", "labels")
         capacity = dict_at(node, "status", "capacity")
-        ready = find_condition(node.get("status"), "Ready") or {}
         return Node(
             labels={key: labels[key] for key in self._label_keys if key in labels},
-            is_lost=ready.get("status") == "Unknown",
+            is_lost=is_node_lost(node),
             extended_resources=frozenset(name for name in capacity if "/" in name),
             allocatable=dict_at(node, "status", "allocatable"),
         )

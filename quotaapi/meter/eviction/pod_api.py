@@ -7,7 +7,7 @@ from typing import Final
 from uuid import uuid4
 
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import at, text_at
+from apis.meta.unstructured import at, is_terminating, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Conflict, KubeError
@@ -82,8 +82,7 @@ async def evict(cluster: KubeClient, pod: Object, now: datetime) -> bool:
     metadata = pod["metadata"]
     asked = at(pod, "spec", "terminationGracePeriodSeconds")
     seconds = stop_seconds(_DEFAULT_STOP_SECONDS if asked is None else asked)
-    is_terminating = "deletionTimestamp" in metadata
-    if is_terminating and metadata.get("deletionGracePeriodSeconds", 0) <= seconds:
+    if is_terminating(pod) and metadata.get("deletionGracePeriodSeconds", 0) <= seconds:
         return False
     path = f"{_PODS.path(metadata['namespace'])}/{metadata['name']}"
     options = {"gracePeriodSeconds": seconds, "preconditions": {"uid": metadata["uid"]}}
@@ -100,7 +99,7 @@ async def evict(cluster: KubeClient, pod: Object, now: datetime) -> bool:
             raise
         await _mark_disrupted(cluster, path, metadata["uid"], now)
         await cluster.request("DELETE", path, options)
-    return not is_terminating
+    return not is_terminating(pod)
 
 
 async def _mark_disrupted(cluster: KubeClient, path: str, uid: str, now: datetime) -> None:

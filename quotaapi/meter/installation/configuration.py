@@ -11,6 +11,7 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from apis.garden.v1beta1.metering.meter import FAIL, IGNORE, OBSERVE
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -34,7 +35,6 @@ Uninstalling the meter of a different cluster leaves these objects alone.
 TIMEOUT_SECONDS: Final = 10
 
 _DOMAIN: Final = "meter.quota.garden.sapcloud.io"
-_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 
 class InstallationError(Exception):
@@ -129,13 +129,13 @@ def probe_in(stored: Sequence[Object]) -> tuple[str, str]:
     """Returns the namespace and the fingerprint of the probe among these webhooks. Raises InstallationError."""
     for webhook in stored:
         if webhook["name"] == _DOMAIN:
-            return text_at(webhook, "namespaceSelector", "matchLabels", _NAME_LABEL), token_in([webhook])
+            return text_at(webhook, "namespaceSelector", "matchLabels", NAME_LABEL), token_in([webhook])
     raise InstallationError(f"the webhook {_DOMAIN} has been removed from the configuration")
 
 
 def _webhooks_of(resource: MeteredResource, installation: Installation) -> list[Object]:
     """Returns a Meter's webhooks. A webhook has only one failure policy, so namespaces that fail open get their own."""
-    included: Object = {"key": _NAME_LABEL, "operator": "NotIn", "values": sorted(installation.exempt)}
+    included: Object = {"key": NAME_LABEL, "operator": "NotIn", "values": sorted(installation.exempt)}
     label = resource.open_namespaces
     if not resource.fails_closed or label is None:
         return _webhooks_with_policy(resource, FAIL if resource.fails_closed else IGNORE, _DOMAIN, [included])
@@ -197,7 +197,7 @@ def _probe(installation: Installation) -> Object:
         _DOMAIN,
         _rule(["UPDATE"], "", "v1", ["secrets"], "Namespaced"),
         failurePolicy="Fail",
-        namespaceSelector={"matchLabels": {_NAME_LABEL: installation.namespace}},
+        namespaceSelector={"matchLabels": {NAME_LABEL: installation.namespace}},
         matchConditions=[{"name": "probe", "expression": own}],
         timeoutSeconds=5,
     )

@@ -13,6 +13,7 @@ import logging
 import time
 from typing import Final
 
+from apis.meta.unstructured import is_terminating
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError, Unauthorized
 from quotaapi.kube.informer import Informer
@@ -36,10 +37,7 @@ class Owner:
         self._cluster = cluster
         self._name = name
         self._informer = Informer(
-            cluster,
-            _CLUSTER_ROLES,
-            lambda role: "deletionTimestamp" not in role["metadata"],
-            selector=f"metadata.name={name}",
+            cluster, _CLUSTER_ROLES, lambda role: not is_terminating(role), selector=f"metadata.name={name}"
         )
 
     async def watch(self) -> None:

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Final
 
+from apis.kubernetes.kueue import DEACTIVATED_LABEL, EVICTED_FOR_ANNOTATION, MESSAGE_ANNOTATION, workloads_path
 from apis.meta import metrics
 from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, NotFound
 from quotaapi.kube.events import ClusterEvent
-from quotaapi.kube.kueue import DEACTIVATED_LABEL, EVICTED_FOR_ANNOTATION, MESSAGE_ANNOTATION, workloads_path
 from quotaapi.meter.kueue.workloads import Workload
 
 WAITING: Final = "WaitingForBudget"

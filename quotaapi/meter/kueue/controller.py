@@ -12,13 +12,13 @@ from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.metering.meter import PODS
+from apis.kubernetes.kueue import workloads_path
 from apis.meta import metrics
 from apis.meta.values import Object
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.errors import KubeError, NotFound, Refused
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
-from quotaapi.kube.kueue import workloads_path
 from quotaapi.kube.objects import find
 from quotaapi.meter.kueue import activation
 from quotaapi.meter.kueue.budgets import BudgetReader, Budgets

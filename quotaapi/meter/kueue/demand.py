@@ -14,6 +14,7 @@ from typing import Final
 
 from admission.meter_pricing.pod_resources import with_default_requests
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
+from apis.kubernetes.pods import containers_of, without_gates
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -54,11 +55,11 @@ async def metrics_of(service: MeterService, workload: Object) -> frozenset[str]:
 
 def _pod_spec(template_spec: ReadOnlyObject, limit_ranges: Sequence[Object]) -> Object:
     """Returns the spec that a pod has once kube-apiserver has filled in its resources, and its gates are removed."""
-    spec = with_default_requests({**template_spec, "schedulingGates": []})
+    spec = with_default_requests(without_gates(template_spec))
     items = [item for obj in limit_ranges for item in list_at(obj, "spec", "limits")]
     for side, field in (("requests", "defaultRequest"), ("limits", "default")):
         defaults = {name: value for item in items for name, value in dict_at(item, field).items()}
-        for container in (*spec["initContainers"], *spec["containers"]):
+        for container in containers_of(spec):
             container["resources"][side] = {**defaults, **dict_at(container, "resources", side)}
     return spec
 

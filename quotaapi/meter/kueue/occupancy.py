@@ -12,13 +12,14 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from apis.garden.v1beta1.metering.meter import PODS
+from apis.kubernetes.pods import has_finished, is_gated
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
 from quotaapi.kube.listing import list_all
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.kueue.workloads import PodOrigin, Workload, origin_of
-from quotaapi.meter.pricing.built_in import has_finished, is_gated
 
 IDLE_SECONDS: Final = 5.0
 """How long a Workload must lack pods to count as idle or incomplete.
@@ -81,7 +82,7 @@ class Occupancy:
 
 
 def _if_admitted(pod: Object) -> PodOrigin | None:
-    is_over = has_finished(pod) or "deletionTimestamp" in pod["metadata"]
+    is_over = has_finished(pod) or is_terminating(pod)
     return None if is_over or is_gated(pod) else origin_of(pod)
 
 

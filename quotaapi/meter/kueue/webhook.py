@@ -9,13 +9,13 @@ import hmac
 from base64 import b64decode, b64encode
 from typing import Final
 
+from apis.kubernetes.kueue import DEACTIVATED_LABEL, MESSAGE_ANNOTATION, WEBHOOK_NAME
 from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.informer import Informer
-from quotaapi.kube.kueue import DEACTIVATED_LABEL, MESSAGE_ANNOTATION, WEBHOOK_NAME
 from quotaapi.meter.installation.configuration import Installation
 from quotaapi.meter.installation.endpoints import ServingCertificate
 from quotaapi.meter.kueue.activation import DEACTIVATIONS

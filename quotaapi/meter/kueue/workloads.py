@@ -24,10 +24,10 @@ look at the pods (see `occupancy`). Only the evictor deactivates a Workload that
 from enum import Enum, auto
 from typing import Final
 
-from apis.meta.unstructured import at, dict_at, find_condition, list_at, text_at
+from apis.kubernetes.kueue import DEACTIVATED_LABEL, EVICTED_FOR_ANNOTATION, MESSAGE_ANNOTATION, POD_SET_LABEL
+from apis.meta.unstructured import at, dict_at, is_condition_true, is_terminating, list_at, owners_of, text_at
 from apis.meta.values import Object, valueclass
 from quotaapi.kube.keys import Key, key_of
-from quotaapi.kube.kueue import DEACTIVATED_LABEL, EVICTED_FOR_ANNOTATION, MESSAGE_ANNOTATION, POD_SET_LABEL
 
 _WORKLOAD_ANNOTATION: Final = "kueue.x-k8s.io/workload"
 _REPLACEMENT_ANNOTATION: Final = "kueue.x-k8s.io/workload-slice-replacement-for"
@@ -72,7 +72,7 @@ def parse_workload(obj: Object) -> Workload:
     metadata = obj["metadata"]
     status = dict_at(obj, "status")
     annotations = dict_at(metadata, "annotations")
-    owners = list_at(metadata, "ownerReferences")
+    owners = owners_of(obj)
     is_labelled = DEACTIVATED_LABEL in dict_at(metadata, "labels")
     is_remote = bool(status.get("clusterName") or status.get("nominatedClusterNames"))
     return Workload(
@@ -88,9 +88,9 @@ def parse_workload(obj: Object) -> Workload:
         ),
         reserved_pods=_reserved_pods(obj),
         is_active=at(obj, "spec", "active") is not False,
-        is_reserved=_holds(status, "QuotaReserved"),
-        is_finished=_holds(status, "Finished"),
-        is_ending="deletionTimestamp" in metadata or _holds(status, "DeactivationTarget"),
+        is_reserved=is_condition_true(obj, "QuotaReserved"),
+        is_finished=is_condition_true(obj, "Finished"),
+        is_ending=is_terminating(obj) or is_condition_true(obj, "DeactivationTarget"),
         has_other_pods=is_remote or _REPLACEMENT_ANNOTATION in annotations,
         is_labelled=is_labelled,
         message=text_at(annotations, MESSAGE_ANNOTATION) if is_labelled else "",
@@ -105,10 +105,6 @@ def _reserved_pods(workload: Object) -> int:
     needed = count("spec", "podSets") - count("status", "reclaimablePods")
     # Kueue can admit a job with fewer pods than it has asked for.
     return min(needed, count("status", "admission", "podSetAssignments") or needed)
-
-
-def _holds(status: object, condition: str) -> bool:
-    return text_at(find_condition(status, condition), "status") == "True"
 
 
 class Step(Enum):
@@ -155,7 +151,7 @@ class PodOrigin:
 
 def origin_of(pod: Object) -> PodOrigin:
     metadata = pod["metadata"]
-    links = {obj["uid"] for obj in (metadata, *list_at(metadata, "ownerReferences"))}
+    links = {obj["uid"] for obj in (metadata, *owners_of(pod))}
     if name := text_at(metadata, "annotations", _WORKLOAD_ANNOTATION):
         links.add(name)
     return PodOrigin(key_of(pod), frozenset(links), POD_SET_LABEL in dict_at(metadata, "labels"))

@@ -12,11 +12,13 @@ from admission.meter_pricing.services import service_counts
 from admission.quota.model.usage import Usage
 from admission.shoots.prices.demand import nginx_enabled
 from apis.garden.v1beta1.common.metric_names import is_gpu
+from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
+from apis.kubernetes.pods import has_finished, node_of
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO
-from apis.meta.unstructured import list_at, text_at
+from apis.meta.unstructured import is_terminating, list_at
 from apis.meta.values import Object
 
 _LOAD_BALANCERS: Final = ("services.loadbalancers", "loadbalancer")
@@ -28,10 +30,6 @@ _LONGEST_GRACE_SECONDS: Final = 2**63 // NANOS
 A longer one overflows, and results in a deletionTimestamp that is centuries in the past.
 """
 
-_FINAL_PHASES: Final = ("Succeeded", "Failed")
-
-UNFINISHED_PODS: Final = ",".join(f"status.phase!={phase}" for phase in _FINAL_PHASES)
-"""The field selector for pods that haven't finished."""
 
 LARGE_POD_BYTES: Final = 128 * 1024
 """The pod size above which the meter doesn't rely on the pod's status, in bytes of JSON without
@@ -69,20 +67,11 @@ class Amounts(NamedTuple):
     served: tuple[tuple[str, str], ...] = ()
 
 
-def is_gated(pod: Object) -> bool:
-    """Reports whether a pod has a scheduling gate. A gated pod can't be scheduled, and gates can't be added later."""
-    return bool((pod.get("spec") or {}).get("schedulingGates"))
-
-
-def has_finished(pod: Object) -> bool:
-    return (pod.get("status") or {}).get("phase") in _FINAL_PHASES
-
-
 def terminating_on(pod: Object) -> str:
     """Returns the name of a pod's node if the pod is terminating and hasn't finished, and otherwise an empty string."""
-    if not pod["metadata"].get("deletionTimestamp") or has_finished(pod):
+    if not is_terminating(pod) or has_finished(pod):
         return ""
-    return text_at(pod, "spec", "nodeName")
+    return node_of(pod)
 
 
 def pod_usage(pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_lost: bool) -> Amounts:
@@ -98,7 +87,7 @@ def pod_usage(pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_l
     """
     spec = pod.get("spec") or {}
     status = pod.get("status") or {}
-    end = _end_of_grace(pod["metadata"]) if node_is_lost or not spec.get("nodeName") else None
+    end = _end_of_grace(pod["metadata"]) if node_is_lost or not node_of(pod) else None
     if has_finished(pod) or (end is not None and now_seconds > end):
         return Amounts({}, None)
     generation = pod["metadata"].get("generation", 0)
@@ -106,7 +95,7 @@ def pod_usage(pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_l
     running = None
     if status.get("startTime"):
         running = {"pods": NANOS, **running_pod_resources(spec, status, weights)}
-    if running != charged and spec.get("nodeName") and _is_large(pod):
+    if running != charged and node_of(pod) and _is_large(pod):
         running = charged
     return Amounts(charged, running, end)
 
@@ -154,7 +143,7 @@ def _is_charged_with(shoot: Object, metadata: Object) -> bool:
     """Reports whether a service is a load balancer that is already charged as part of the Shoot."""
     name = metadata.get("name")
     is_own = name == _VPN_SERVICE or (name == _NGINX_SERVICE and nginx_enabled(shoot))
-    return is_own and metadata.get("namespace") == "kube-system"
+    return is_own and metadata.get("namespace") == SYSTEM_NAMESPACE
 
 
 def node_usage(node: Object) -> Usage:

@@ -34,9 +34,10 @@ from admission.meter_pricing.references import Lookup
 from admission.meter_pricing.resource_claims import allocated_node, requested_devices
 from admission.quota.model.usage import Usage, difference
 from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
+from apis.kubernetes.pods import node_of
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.units import ZERO
-from apis.meta.unstructured import list_at, own_namespace, text_at
+from apis.meta.unstructured import is_terminating, list_at, own_namespace, owners_of, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.meter.pricing.built_in import pod_usage
 
@@ -70,7 +71,7 @@ class ExtendedResources:
 
     def cover(self, claim: Object, served: Mapping[str, str], lookup: Lookup) -> Cover | None:
         """Returns the cover of a ResourceClaim, or None if it has none. `lookup` must only find metered pods."""
-        candidates = list_at(claim, "status", "reservedFor") or list_at(claim, "metadata", "ownerReferences")
+        candidates = list_at(claim, "status", "reservedFor") or owners_of(claim)
         if not candidates or not served:
             return None
         uid = text_at(candidates[0], "uid")
@@ -132,16 +133,16 @@ def name_prefix(pod_name: str) -> str:
 
 
 def _is_proven(claim: Object, pod: Object) -> bool:
-    node = text_at(pod, "spec", "nodeName")
+    node = node_of(pod)
     is_reserved = bool(list_at(claim, "status", "reservedFor"))
     return is_reserved and _names(pod, claim) and bool(node) and allocated_node(claim) in ("", node)
 
 
 def _is_being_scheduled(claim: Object, pod: Object) -> bool:
-    if len(list_at(claim, "status", "reservedFor")) > 1 or "deletionTimestamp" in pod["metadata"]:
+    if len(list_at(claim, "status", "reservedFor")) > 1 or is_terminating(pod):
         return False
     # The pod is read after the ResourceClaim, so it can be several steps ahead.
-    return _names(pod, claim) or not text_at(pod, "spec", "nodeName")
+    return _names(pod, claim) or not node_of(pod)
 
 
 def _names(pod: Object, claim: Object) -> bool:

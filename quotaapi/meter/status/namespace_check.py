@@ -14,9 +14,10 @@ from apis.garden.v1beta1.metering.meter import FAIL, FAILURE_POLICY_LABEL, IGNOR
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO, restriction_of
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
 from apis.group import GROUP
+from apis.kubernetes.namespaces import NAME_LABEL
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.meter.cluster.context import MeterContext
-from quotaapi.meter.cluster.namespaces import NAME_LABEL, Labels
+from quotaapi.meter.cluster.namespaces import Labels
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.status.cluster_status import ClusterStatus, Readiness
 

@@ -15,6 +15,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, NamedTuple, NoReturn
 
 from apis.garden.v1beta1.metering.meter import FAILURE_POLICY_LABEL, IGNORE
+from apis.kubernetes.namespaces import NAME_LABEL
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.errors import KubeUnavailable, Refused, TooManyRequests
 
@@ -23,7 +24,6 @@ _log = logging.getLogger(__name__)
 PROBE_TIMEOUT_SECONDS: Final = 4.0
 _PROBE_PAUSE_SECONDS: Final = 0.5
 
-_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _NEEDED_TO_WAKE_UP: Final = ("services", "endpoints")
 """Gardener doesn't hibernate a cluster in which a webhook fails closed for these resources in `default`."""
 
@@ -36,7 +36,7 @@ class NamespaceLabel(NamedTuple):
 
     def selects(self, namespace: str, labels: Mapping[str, str] | None) -> bool:
         """Reports whether a namespace has this label. `labels` is None if only the namespace's name is known."""
-        return (labels or {_NAME_LABEL: namespace}).get(self.key) == self.value
+        return (labels or {NAME_LABEL: namespace}).get(self.key) == self.value
 
 
 def open_namespaces(meter: str, *, is_shoot: bool) -> NamespaceLabel | None:
@@ -44,7 +44,7 @@ def open_namespaces(meter: str, *, is_shoot: bool) -> NamespaceLabel | None:
     if not is_shoot:
         return NamespaceLabel(FAILURE_POLICY_LABEL, IGNORE)
     # A Shoot's tenant can set any label of a namespace, except for the one with its name.
-    return NamespaceLabel(_NAME_LABEL, "default") if meter in _NEEDED_TO_WAKE_UP else None
+    return NamespaceLabel(NAME_LABEL, "default") if meter in _NEEDED_TO_WAKE_UP else None
 
 
 class OutageDetector:

@@ -19,13 +19,13 @@ from weakref import WeakValueDictionary
 from admission.meter_pricing.quote import wants_quote
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.metering.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
+from apis.kubernetes.workloads import Workload, workload_of
 from apis.meta import metrics
 from apis.meta.errors import StatusError
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key, key_of
-from quotaapi.kube.workloads import Workload, workload_of
 from quotaapi.meter.claims import rule
 from quotaapi.meter.claims.client import ClaimRefused
 from quotaapi.meter.cluster.context import MeterContext

@@ -5,15 +5,15 @@ from dataclasses import replace
 from admission.meter_pricing.quote import wants_quote
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
+from apis.kubernetes.pods import is_gated
+from apis.kubernetes.workloads import Workload, service_of, workload_of
 from apis.meta.types.names import dns1123_subdomain
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import controller_of, text_at
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
-from quotaapi.kube.workloads import Workload, controller_of, service_of, workload_of
 from quotaapi.meter.claims.rule import AdmittedRequest
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
-from quotaapi.meter.pricing.built_in import is_gated
 from quotaapi.meter.workloads.running_services import MEMORY_SECONDS
 
 

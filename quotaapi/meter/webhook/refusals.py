@@ -20,6 +20,8 @@ from apis.garden.v1beta1.quotas.refusal_causes import (
     Shortage,
     shortages_of,
 )
+from apis.kubernetes.pods import is_gated
+from apis.kubernetes.workloads import Workload
 from apis.meta.clock import utc_now
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
@@ -29,13 +31,11 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.events import ClusterEvent, reference_to
 from quotaapi.kube.keys import Key, key_of
-from quotaapi.kube.workloads import Workload
 from quotaapi.meter.claims.client import ClaimRefused
 from quotaapi.meter.claims.rule import AdmittedRequest
 from quotaapi.meter.cluster.hub import directions
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
-from quotaapi.meter.pricing.built_in import is_gated
 
 _MAX_EVENT_MESSAGE: Final = 1024
 _EVENT_LIFETIME: Final = timedelta(minutes=10)

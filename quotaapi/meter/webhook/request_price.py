@@ -6,7 +6,7 @@ from admission.meter_pricing.quote import ONLY_WARNS, quote
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, WARN
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key, key_of
@@ -106,6 +106,6 @@ def _is_harmless(inventory: Inventory, new: Object, old: Object) -> bool:
     or if the object is being deleted. Admitting any other update would let the object grow for free.
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
-    if changed <= {"metadata", "status"} or "deletionTimestamp" in dict_at(old, "metadata"):
+    if changed <= {"metadata", "status"} or is_terminating(old):
         return True
     return inventory.pricer.keeps_charge(new, old, inventory.context.settings.unix_time())

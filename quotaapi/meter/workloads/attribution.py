@@ -11,10 +11,10 @@ from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
-from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
+from apis.kubernetes.workloads import top_level_workload_of
+from apis.meta.unstructured import at, controller_of, dict_at, own_namespace, owners_of, text_at
 from apis.meta.values import Object
 from quotaapi.kube.keys import Key
-from quotaapi.kube.workloads import top_level_workload_of
 
 FRAMEWORKS: Final = {
     "dag_id": "DAG",
@@ -86,9 +86,8 @@ def _kind_and_name(obj: Object) -> tuple[str, str]:
 
 def owning_pod_key(obj: Object) -> Key | None:
     """Returns the pod that owns an object. Returns None if there is none, or if the object has another controller."""
-    owners = list_at(obj, "metadata", "ownerReferences")
-    controllers = [owner for owner in owners if at(owner, "controller")]
-    for owner in controllers or owners:
+    controller = controller_of(obj)
+    for owner in [controller] if controller else owners_of(obj):
         if at(owner, "kind") == "Pod":
             return Key(own_namespace(obj), _plain(text_at(owner, "name"), 253))
     return None

@@ -3,7 +3,7 @@
 Kubernetes moves a pod by deleting it and creating another. If a spent budget refused every new pod, a cluster upgrade
 would take down the team's Deployments, or hang on their PodDisruptionBudgets.
 
-`quotaapi.kube.workloads.service_of` says what a service is. **A budget with `whenSpent: Deny` admits a service's new
+`apis.kubernetes.workloads.service_of` says what a service is. **A budget with `whenSpent: Deny` admits a service's new
 pod if the service has been running in the last half hour, with every type of device that the pod asks for.** Devices
 are compared because a web server could otherwise turn into a training run on GPUs. Nothing else is, so only limits
 bound a service, and a new LimitRange or sidecar doesn't stop it (decision 94).
@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Final, NamedTuple, TypeVar
 
-from quotaapi.kube.workloads import Workload
+from apis.kubernetes.workloads import Workload
 
 _Key = TypeVar("_Key")
 

@@ -32,9 +32,9 @@ from itertools import takewhile
 from typing import NamedTuple, NewType
 
 from admission.quota.model.usage import Usage
+from apis.kubernetes.workloads import Workload
 from apis.meta.unstructured import list_at, text_at
 from apis.meta.values import Object
-from quotaapi.kube.workloads import Workload
 
 Shape = NewType("Shape", int)
 """A hash of the properties that stay the same when a controller retries an object under a new name.

@@ -17,12 +17,12 @@ from uuid import uuid4
 import pytest
 import yaml
 
+from apis.kubernetes.kueue import WEBHOOK_NAME, workloads_path
 from apis.meta.encoding import codec
 from apis.meta.values import Object
 from quotaapi.cli.doctor.command import run as doctor
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from quotaapi.cli.kubectl_quota.commands import DOES_NOT_FIT
-from quotaapi.kube.kueue import WEBHOOK_NAME, workloads_path
 from quotaapi.meter.eviction.pod_api import EVICTED, NOTICE
 from quotaapi.meter.kueue.activation import INCOMPLETE, REACTIVATED, WAITING
 from tests.helpers.clients.api import Api

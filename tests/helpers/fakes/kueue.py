@@ -6,9 +6,9 @@ Each namespace has four of eight GPUs. It can borrow the others, and preempts bo
 
 from collections.abc import Iterator, Mapping, Sequence
 
+from apis.kubernetes.kueue import API_VERSION, workloads_path
 from apis.meta.unstructured import at, list_at
 from apis.meta.values import Object
-from quotaapi.kube.kueue import API_VERSION, workloads_path
 from tests.helpers.clients.api import Api
 
 QUEUE_LABEL = "kueue.x-k8s.io/queue-name"

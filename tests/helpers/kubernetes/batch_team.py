@@ -4,11 +4,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
+from apis.kubernetes.kueue import DEACTIVATED_LABEL, workloads_path
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import at, dict_at
 from apis.meta.values import Object
-from quotaapi.kube.kueue import DEACTIVATED_LABEL, workloads_path
 from tests.helpers.clients.api import Api
 from tests.helpers.fakes.kueue import MERGE, QUEUE_LABEL, holds
 from tests.helpers.kubernetes.metering import pods_in

@@ -17,7 +17,7 @@ from apis.meta.resource import Column
 from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.near_misses import meaning
 from apis.meta.schema.structural import MapOf, QuantityText, String, Struct
-from apis.meta.unstructured import at, find_condition, text_at
+from apis.meta.unstructured import at, find_condition, is_terminating, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 MAX_METRICS = 256
@@ -186,7 +186,7 @@ def enforced_condition(obj: ReadOnlyObject | None) -> Object | None:
 
 STATUS = Column(
     "Status",
-    lambda obj, _header: "Terminating" if "deletionTimestamp" in obj["metadata"] else "Active",
+    lambda obj, _header: "Terminating" if is_terminating(obj) else "Active",
     description="Active, or Terminating if the object has been deleted but is still in use.",
 )
 
@@ -236,8 +236,7 @@ def is_protected(obj: Object) -> bool:
 
     That finalizer keeps the object for as long as it is in use.
     """
-    metadata = obj["metadata"]
-    return "deletionTimestamp" in metadata and IN_USE in metadata.get("finalizers", ())
+    return is_terminating(obj) and IN_USE in obj["metadata"].get("finalizers", ())
 
 
 EXPIRING = "expiring"

@@ -18,7 +18,7 @@ from apis.meta.schema.common_fields import object_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Boolean, String, Struct
 from apis.meta.storage.record import Header
-from apis.meta.unstructured import at, own_namespace, text_at
+from apis.meta.unstructured import at, is_terminating, own_namespace, text_at
 from apis.meta.values import Object
 
 EXPIRATION = f"shoot.{GROUP}/expirationTimestamp"
@@ -193,7 +193,7 @@ def _charge(obj: Object, header: Header) -> object:
 
 
 def _expires(obj: Object, _header: Header) -> object:
-    if "deletionTimestamp" in obj["metadata"]:
+    if is_terminating(obj):
         return "Terminating"
     return text_at(obj, "metadata", "annotations", EXPIRATION)
 

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from apis.garden.storage_keys import object_key
 from apis.group import GROUP
 from apis.meta.encoding import codec
-from apis.meta.unstructured import at, list_at, own_namespace, text_at
+from apis.meta.unstructured import at, is_terminating, list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 METER_FINALIZER: Final = f"quota.{GROUP}/metered"
@@ -134,4 +134,4 @@ def namespaces_by_cluster(index_values: Iterable[str]) -> dict[str, set[str]]:
 
 
 def _is_released(claim: Object) -> bool:
-    return "deletionTimestamp" in claim["metadata"] and not is_metered(claim)
+    return is_terminating(claim) and not is_metered(claim)

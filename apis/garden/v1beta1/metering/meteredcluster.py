@@ -36,7 +36,7 @@ from apis.meta.schema.common_fields import conditions, namespace_name, object_na
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, ListType, MapOf, QuantityText, String, Struct
 from apis.meta.types.names import dns1123_label
-from apis.meta.unstructured import at, dict_at, list_at, text_at
+from apis.meta.unstructured import at, dict_at, is_terminating, list_at, text_at
 from apis.meta.values import Object
 
 DEFAULT_NAME: Final = "local"
@@ -158,7 +158,7 @@ def restriction_of(cluster: object, charged: Callable[[str], Iterable[str]]) -> 
 
 def is_retiring(cluster: object) -> bool:
     """Reports whether a MeteredCluster has been deleted, and only remains until its claims are released."""
-    return bool(text_at(cluster, "metadata", "deletionTimestamp"))
+    return is_terminating(cluster)
 
 
 def _defaults(cluster: Object) -> None:

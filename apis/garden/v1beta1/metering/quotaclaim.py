@@ -37,7 +37,7 @@ from apis.meta.schema.structural import Struct
 from apis.meta.storage.record import Header
 from apis.meta.types import names
 from apis.meta.types.quantity import NANOS, canonical_quantity
-from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
+from apis.meta.unstructured import at, dict_at, is_terminating, list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 MAX_AMOUNT: Final = 2**63 - 1
@@ -274,7 +274,7 @@ def _object(claim: Object, _header: Header) -> object:
 
 
 def _expires(claim: Object, _header: Header) -> object:
-    if "deletionTimestamp" in claim["metadata"]:
+    if is_terminating(claim):
         return "Terminating"
     return text_at(claim, "spec", "expirationTime")
 

@@ -26,7 +26,7 @@ from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.structural import Format, MapOf, QuantityText, String, Struct
 from apis.meta.types.times import parse_duration
-from apis.meta.unstructured import at, dict_at, text_at
+from apis.meta.unstructured import at, dict_at, is_terminating, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 
@@ -190,8 +190,7 @@ def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
     budget might already be spent. A finalizer can then keep the quota around for any length of time. If the
     quota still evicted pods during that time, deleting it would cause evictions.
     """
-    is_terminating = bool(at(quota, "metadata", "deletionTimestamp"))
-    return is_terminating and declared_when_spent(quota) is WhenSpent.EVICT
+    return is_terminating(quota) and declared_when_spent(quota) is WhenSpent.EVICT
 
 
 def declared_when_spent(quota: ReadOnlyObject | None) -> WhenSpent:

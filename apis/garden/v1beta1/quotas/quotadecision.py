@@ -20,7 +20,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, Integer, String, Struct
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import dict_at, is_terminating
 from apis.meta.values import Object, ReadOnlyObject
 
 KIND: Final = "QuotaDecision"
@@ -60,7 +60,7 @@ DECISION: Final = Schema(
 
 def check(decision: Object, request: Object, now: datetime) -> list[FieldError]:
     """Validates a decision against its QuotaRequest. The decision must already have passed schema validation."""
-    if decision["decision"] == GRANT and "deletionTimestamp" in request["metadata"]:
+    if decision["decision"] == GRANT and is_terminating(request):
         return [field_errors.forbidden("decision", "the request is being deleted")]
     return list(_decision_errors(decision, request["spec"], now))
 

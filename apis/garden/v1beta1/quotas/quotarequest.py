@@ -29,7 +29,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Format, Integer, SchemaNode, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import at, dict_at, text_at
+from apis.meta.unstructured import at, dict_at, is_terminating, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 
@@ -177,8 +177,7 @@ def is_granted(request: ReadOnlyObject) -> bool:
 
     A grant ends as soon as the request is marked for deletion, even if finalizers keep the object around.
     """
-    is_terminating = "deletionTimestamp" in request["metadata"]
-    return text_at(request, "status", "phase") == GRANTED and not is_terminating
+    return text_at(request, "status", "phase") == GRANTED and not is_terminating(request)
 
 
 def _granted_quotas(obj: Object) -> tuple[str, ...]:
@@ -186,7 +185,7 @@ def _granted_quotas(obj: Object) -> tuple[str, ...]:
 
 
 def _pending_quotas(obj: Object) -> tuple[str, ...]:
-    waits = text_at(obj, "status", "phase") == PENDING and "deletionTimestamp" not in obj["metadata"]
+    waits = text_at(obj, "status", "phase") == PENDING and not is_terminating(obj)
     return ("/".join(quota_of(obj)),) if waits else ()
 
 

@@ -12,8 +12,9 @@ from aiohttp import web
 from apis.meta import errors, field_errors
 from apis.meta.encoding import protobuf
 from apis.meta.field_errors import FieldError
+from apis.meta.user import MASTERS
 from apis.meta.values import Object
-from quotaapi.apiserver.auth.interface import MASTERS, Authorizer
+from quotaapi.apiserver.auth.interface import Authorizer
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.body import decode, read_object
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler, read_body

@@ -11,7 +11,7 @@ from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import own_namespace, text_at
+from apis.meta.unstructured import is_terminating, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.fullness import Fullness, of_namespace
@@ -128,7 +128,7 @@ def _print_facts(
     selector = selector_of(quota)
     fields = {
         "Name": "/".join(key),
-        "Status": "Terminating" if "deletionTimestamp" in quota["metadata"] else "",
+        "Status": "Terminating" if is_terminating(quota) else "",
         "Scope": f"{spec['scope']} ({_SCOPES[spec['scope']]})",
         "Parent": "/".join(parent_of(quota) or ()),
         "Selector": "" if selector is None else str(LabelSelector.of_object(selector)) or "<all>",

@@ -10,6 +10,7 @@ from apis.garden.v1beta1.common.metric_nouns import amount_phrase
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.unstructured import is_terminating
 from quotaapi.console.model.fullness import Fullness, of_quota
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
 from quotaapi.console.plugin.output import gauges
@@ -162,7 +163,7 @@ def _subtitle(summary: QuotaSummary) -> str:
     else:
         users = f"shared by {count} namespaces" if shared else f"highest usage of {count} namespaces"
     lifetime = f"clusters expire after {counted(days, 'day')}" if days else ""
-    deleted = "being deleted" if "deletionTimestamp" in summary.quota["metadata"] else ""
+    deleted = "being deleted" if is_terminating(summary.quota) else ""
     return ", ".join(filter(None, (users, lifetime, deleted)))
 
 

@@ -11,7 +11,9 @@ from collections import defaultdict
 from collections.abc import AsyncIterator, Iterable
 from typing import Final, NamedTuple
 
-from apis.meta.unstructured import at, find_condition, list_at, own_namespace, text_at
+from apis.kubernetes.pods import is_pod_ready
+from apis.kubernetes.workloads import has_job_finished
+from apis.meta.unstructured import at, controller_of, is_terminating, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.plugin.why import workloads
 from quotaapi.console.plugin.why.lookup import POD_TYPE, VOLUME_CLAIM_TYPE, ResourceType
@@ -20,7 +22,6 @@ from quotaapi.console.plugin.why.workloads import number_at
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
-from quotaapi.kube.workloads import controller_of
 
 LONGEST_WAIT: Final = "17 minutes"
 
@@ -79,13 +80,13 @@ def _subject(event: Object) -> tuple[str, str] | None:
 
 
 def _lacks_pods(controller: Object) -> bool:
-    if "deletionTimestamp" in controller["metadata"]:
+    if is_terminating(controller):
         return False
     status = controller.get("status")
     if controller["kind"] == "DaemonSet":
         return number_at(status, "currentNumberScheduled") < number_at(status, "desiredNumberScheduled")
     if controller["kind"] == "Job":
-        is_idle = workloads.is_finished(controller) or at(controller, "spec", "suspend")
+        is_idle = has_job_finished(controller) or at(controller, "spec", "suspend")
         return not is_idle and number_at(status, "active") < workloads.pod_count(controller)
     return number_at(status, "replicas") < workloads.pod_count(controller)
 
@@ -115,6 +116,6 @@ async def _next_stateful_pod(client: KubeClient, stateful_set: Object) -> str:
         pod = await find(client, POD_TYPE.path(own_namespace(stateful_set), name))
         if pod is None:
             return name
-        if is_ordered and at(find_condition(pod["status"], "Ready"), "status") != "True":
+        if is_ordered and not is_pod_ready(pod):
             break
     return ""

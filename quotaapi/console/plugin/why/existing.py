@@ -6,20 +6,19 @@ many there are: a Job whose pods are all refused has the same spec as one that i
 
 from collections.abc import Iterable, Sequence
 
-from apis.meta.unstructured import at, list_at, own_namespace, text_at
+from apis.kubernetes.pods import has_finished, is_gated
+from apis.kubernetes.workloads import belongs_to
+from apis.meta.unstructured import at, is_terminating, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.plugin.why.lookup import VOLUME_CLAIM_TYPE, Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import name_of
 from quotaapi.console.plugin.why.workloads import (
     ephemeral_volumes,
-    is_finished,
-    is_gated,
     is_updated_automatically,
     number_at,
     ordinal_of,
     ordinals,
 )
-from quotaapi.kube.workloads import controller_of
 
 ClaimKey = tuple[str, str]
 """Identifies a claim that is created for each pod, by the claim's kind and its name in the pod's spec."""
@@ -30,23 +29,9 @@ def active_pods(stored: Object, pods: Iterable[Object]) -> list[Object]:
     active = (
         pod
         for pod in pods
-        if _belongs_to(pod, stored)
-        and not (is_finished(pod) or is_gated(pod) or "deletionTimestamp" in pod["metadata"])
+        if belongs_to(pod, stored) and not (has_finished(pod) or is_gated(pod) or is_terminating(pod))
     )
     return sorted(active, key=lambda pod: text_at(pod, "metadata", "creationTimestamp"), reverse=True)
-
-
-def _belongs_to(pod: Object, workload: Object) -> bool:
-    """Reports whether a pod's controller is the workload, or a ReplicaSet or Job that is named after it."""
-    kind = workload["kind"]
-    name = name_of(workload)
-    if kind == "Pod":
-        return name_of(pod) == name
-    owner = controller_of(pod)
-    if kind in ("StatefulSet", "DaemonSet", "Job") or text_at(owner, "kind") == kind:
-        return (text_at(owner, "kind"), text_at(owner, "name")) == (kind, name)
-    between = "Job" if kind == "CronJob" else "ReplicaSet"
-    return (text_at(owner, "kind"), text_at(owner, "name").rpartition("-")[0]) == (between, name)
 
 
 def kept_pods(workload: Object, stored: Object, pods: Sequence[Object], replicas: int) -> list[Object]:

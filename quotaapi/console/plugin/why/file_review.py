@@ -25,14 +25,14 @@ from typing import Final
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT
 from apis.garden.v1beta1.quotas.refusal_causes import OBJECTION
 from apis.group import GROUP
-from apis.meta.unstructured import own_namespace
+from apis.meta.unstructured import group_of, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.accounts import read_accounts
 from quotaapi.console.plugin.why.claim_review import is_charged_directly, need_of_charged
 from quotaapi.console.plugin.why.lookup import Lookup
-from quotaapi.console.plugin.why.manifest import Manifest, group_of, is_contained, name_of, title_of
+from quotaapi.console.plugin.why.manifest import Manifest, is_contained, name_of, title_of
 from quotaapi.console.plugin.why.needs import Need, total_of
 from quotaapi.console.plugin.why.object_review import ObjectReview, has_unknown_controller
 from quotaapi.console.plugin.why.pricing import Pricing

@@ -1,10 +1,10 @@
 """Finds out whether the meter keeps a job out of Kueue's queue because a budget is spent."""
 
-from apis.meta.unstructured import at, list_at, text_at
+from apis.kubernetes.kueue import DEACTIVATED_LABEL, MESSAGE_ANNOTATION, workloads_path
+from apis.meta.unstructured import at, owners_of, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_readable
 from quotaapi.console.plugin.session import Session
-from quotaapi.kube.kueue import DEACTIVATED_LABEL, MESSAGE_ANNOTATION, workloads_path
 from quotaapi.kube.listing import list_all
 
 
@@ -17,7 +17,7 @@ async def why_deactivated(session: Session, stored: Object) -> str:
 
     def explanation(workload: Object) -> str:
         metadata = workload["metadata"]
-        uids = {obj["uid"] for obj in (metadata, *list_at(metadata, "ownerReferences"))}
+        uids = {obj["uid"] for obj in (metadata, *owners_of(workload))}
         if uid not in uids or at(workload, "spec", "active") is not False:
             return ""
         message = text_at(metadata, "annotations", MESSAGE_ANNOTATION)

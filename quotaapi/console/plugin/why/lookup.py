@@ -5,11 +5,12 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from apis.garden.v1beta1.metering.meter import PODS, VOLUME_CLAIMS, meter_name
-from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
+from apis.kubernetes.namespaces import NAME_LABEL
+from apis.meta.unstructured import dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_readable
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.why.manifest import Manifest, group_of, name_of
+from quotaapi.console.plugin.why.manifest import Manifest, name_of
 from quotaapi.kube.errors import KubeError, Refused
 from quotaapi.kube.listing import list_all
 
@@ -82,7 +83,7 @@ class Lookup:
 
     async def future_labels(self, namespace: str) -> dict[str, str]:
         """Returns the labels that a namespace will have once the file is applied."""
-        labels = {"kubernetes.io/metadata.name": namespace}
+        labels = {NAME_LABEL: namespace}
         for obj in (await self.get(NAMESPACE_TYPE.path(name=namespace)), self.manifest.find("Namespace", namespace)):
             labels.update(dict_at(obj, "metadata", "labels"))
         return labels

@@ -6,8 +6,9 @@ from pathlib import Path
 from typing import Final
 
 from admission.meter_pricing.pod_resources import with_default_requests
+from apis.kubernetes.pods import CONTAINER_FIELDS, containers_of
 from apis.meta.encoding import codec
-from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
+from apis.meta.unstructured import controller_of, dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
 
@@ -67,10 +68,6 @@ def name_of(obj: object) -> str:
     return text_at(obj, "metadata", "name")
 
 
-def group_of(obj: Object) -> str:
-    return text_at(obj, "apiVersion").rpartition("/")[0]
-
-
 def title_of(obj: Object) -> str:
     """Returns the name under which an object appears in the output, such as `Deployment/web`."""
     return f"{obj['kind']}/{name_of(obj) or text_at(obj, 'metadata', 'generateName')}"
@@ -108,10 +105,10 @@ class Manifest:
 
     def has_controller_of(self, obj: Object) -> bool:
         """Reports whether an object is counted through its controller, as in the output of `kubectl get all`."""
-        owners = (owner for owner in list_at(obj, "metadata", "ownerReferences") if at(owner, "controller"))
-        return obj["kind"] in ("Pod", "ReplicaSet", "Job") and any(
-            self.find(text_at(owner, "kind"), text_at(owner, "name"), own_namespace(obj)) for owner in owners
-        )
+        owner = controller_of(obj)
+        if owner is None or obj["kind"] not in ("Pod", "ReplicaSet", "Job"):
+            return False
+        return self.find(text_at(owner, "kind"), text_at(owner, "name"), own_namespace(obj)) is not None
 
     def over(self, stored: Iterable[Object], kind: str, namespace: str) -> list[Object]:
         """Returns the objects of a kind that a namespace will have, given those that are `stored` there now."""
@@ -123,14 +120,14 @@ class Manifest:
         for limit_range in self.of_kind("LimitRange", own_namespace(pod)):
             for item in list_at(limit_range, "spec", "limits"):
                 if text_at(item, "type") == "Container":
-                    for field in spec.keys() & {"containers", "initContainers"}:
+                    for field in spec.keys() & CONTAINER_FIELDS:
                         spec[field] = [_with_defaults(container, item) for container in list_at(spec, field)]
         return pod | {"spec": spec}
 
     def missing_resources(self, pod: Object) -> Iterator[tuple[str, str]]:
         """Yields each ResourceQuota in the file that requires a request or limit that a pod lacks, with that metric."""
         spec = with_default_requests(pod["spec"])
-        containers = [] if spec.get("resources") else spec["initContainers"] + spec["containers"]
+        containers = [] if spec.get("resources") else containers_of(spec)
         for quota in self.of_kind("ResourceQuota", own_namespace(pod)):
             for name in dict_at(quota, "spec", "hard"):
                 side, _, resource = (name if "." in name else f"requests.{name}").partition(".")

@@ -6,13 +6,15 @@ from admission.quota.model.usage import difference
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.refusal_causes import OBJECTION
 from apis.group import GROUP
+from apis.kubernetes.pods import has_finished
+from apis.kubernetes.workloads import has_job_finished
 from apis.meta.types.quantity import NANOS
-from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
+from apis.meta.unstructured import at, dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.plugin.why import workloads
 from quotaapi.console.plugin.why.kueue import why_deactivated
 from quotaapi.console.plugin.why.lookup import Lookup, ResourceType
-from quotaapi.console.plugin.why.manifest import group_of, is_contained, title_of
+from quotaapi.console.plugin.why.manifest import is_contained, title_of
 from quotaapi.console.plugin.why.needs import Doubt, Need
 from quotaapi.console.plugin.why.pricing import WITH_AMOUNTS, Pricing, built_in_usage, is_custom
 from quotaapi.console.plugin.why.workload_review import WorkloadReview
@@ -132,7 +134,8 @@ class ObjectReview:
         pod = workloads.pod_of(workload)
         if pod is None or (stored and has_unknown_controller(workload) and not at(stored, "spec", "selector")):
             return [need]  # Without a selector, its existing pods probably belong to another controller.
-        if workloads.is_finished(workload):
+        is_finished = has_job_finished(workload) if workload["kind"] == "Job" else has_finished(workload)
+        if is_finished:
             need.notes.append(f"The {workload['kind']} has finished, so it needs no more quota.")
             return [need]
         if workload["kind"] == "CronJob":

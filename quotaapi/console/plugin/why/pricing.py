@@ -29,6 +29,7 @@ from apis.garden.v1beta1.metering.meter import (
 )
 from apis.garden.v1beta1.metering.quotaclaim import charged_of
 from apis.garden.v1beta1.quotas.refusal_causes import NOTE, OBJECTION, QUOTA_EXCEEDED, shortages_of
+from apis.kubernetes.pods import is_gated, without_gates
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
@@ -38,7 +39,6 @@ from quotaapi.console.plugin.why.lookup import Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import name_of
 from quotaapi.console.plugin.why.needs import Doubt, Need
 from quotaapi.console.plugin.why.verdict import EXCEEDED_QUOTA
-from quotaapi.console.plugin.why.workloads import is_gated
 from quotaapi.kube.errors import Refused
 
 WITH_AMOUNTS: Final = (PODS, VOLUME_CLAIMS, SERVICES, RESOURCE_CLAIMS)
@@ -136,7 +136,7 @@ class Pricing:
             return price
         admitted = response.body
         if resource.name == PODS and is_gated(admitted) and not is_gated(obj):  # Kueue's webhook adds a gate.
-            return await self._estimate(resource, admitted | {"spec": admitted["spec"] | {"schedulingGates": []}})
+            return await self._estimate(resource, admitted | {"spec": without_gates(admitted["spec"])})
         price = _quoted(resource, admitted, response.warnings) or _unmetered(resource, admitted, response.warnings)
         price.admitted = admitted
         return price

@@ -10,6 +10,8 @@ from contextlib import suppress
 from typing import Final
 
 from admission.quota.model.usage import Usage
+from apis.kubernetes.nodes import PLACEMENT_FIELDS, may_run_on, with_daemon_tolerations
+from apis.kubernetes.pods import is_gated
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_readable
@@ -25,7 +27,6 @@ from quotaapi.console.plugin.why.workloads import instance_of, number_at
 
 _AUTOSCALERS: Final = ResourceType("autoscaling/v2", "horizontalpodautoscalers")
 _VOLUME_CLAIM: Final = "PersistentVolumeClaim"
-_PLACEMENT: Final = ("nodeSelector", "affinity", "tolerations")
 _REFERENCES: Final = {
     "serviceAccountName": "ServiceAccount",
     "serviceAccount": "ServiceAccount",
@@ -142,13 +143,17 @@ class WorkloadReview:
     async def _node_count(self, pod: Object, replica: Usage) -> int:
         before = at(self._stored, "spec", "template", "spec")
         desired = number_at(self._stored, "status", "desiredNumberScheduled", default=1)
-        if before and all(before.get(field) == pod["spec"].get(field) for field in _PLACEMENT):
+        # A file may spell out empty values, which the stored object omits.
+        if before and all(
+            (before.get(field) or None) == (pod["spec"].get(field) or None) for field in PLACEMENT_FIELDS
+        ):
             return desired
         why = "you can't list the nodes"
         if (nodes := await self._lookup.items("/api/v1/nodes")) is not None:
             why = "its node affinity couldn't be evaluated"
             with suppress(ValueError):
-                return sum(workloads.runs_on(pod, node) for node in nodes)
+                spec = with_daemon_tolerations(pod["spec"])
+                return sum(may_run_on(spec, node) for node in nodes)
         text = f"it needs a pod on each node, but {why}. Counted {counted(desired, 'pod')}."
         self._need.doubts.append(Doubt(text, lambda metric: metric in replica))
         return desired
@@ -222,7 +227,7 @@ class WorkloadReview:
         if kind != "Pod":
             so_far = f" So far, {admitted or 'none'} {'have' if admitted > 1 else 'has'} been admitted."
             notes.append(f"Checked the {kind} and {counted(replicas, 'pod')}.{so_far if self._stored else ''}")
-        if workloads.is_gated(self._workload):
+        if is_gated(self._workload):
             notes.append("Checked the pod as it will be once its scheduling gates are removed.")
         if at(self._workload, "spec", "suspend") or at(self._workload, "spec", "paused"):
             notes.append("It was checked as if it had been resumed.")

@@ -6,12 +6,12 @@ It follows the controllers of Kubernetes 1.34 and of Argo Rollouts. A bare pod c
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
+from apis.kubernetes.pods import is_gated, without_gates
+from apis.kubernetes.workloads import service_of
+from apis.meta.unstructured import at, controller_of, dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.plugin.why.manifest import group_of, name_of, title_of
+from quotaapi.console.plugin.why.manifest import name_of, title_of
 from quotaapi.console.plugin.why.needs import Timing
-from quotaapi.kube.workloads import controller_of, service_of
 
 ROLLING_KINDS: Final = ("Deployment", "StatefulSet", "DaemonSet", "Rollout")
 """The kinds that replace their pods when the pod template changes."""
@@ -20,15 +20,6 @@ _UNPREDICTABLE_IN_ROLLOUTS: Final = frozenset(
     ("analysis", "dynamicStableScale", "experiment", "postPromotionAnalysis", "prePromotionAnalysis", "setCanaryScale")
 )
 """The fields of a Rollout's strategy that can start other pods, or change the number of its own."""
-
-_DAEMON_TOLERATIONS: Final = (
-    {"key": "node.kubernetes.io/not-ready", "effect": "NoExecute"},
-    {"key": "node.kubernetes.io/unreachable", "effect": "NoExecute"},
-    {"key": "node.kubernetes.io/disk-pressure"},
-    {"key": "node.kubernetes.io/memory-pressure"},
-    {"key": "node.kubernetes.io/pid-pressure"},
-    {"key": "node.kubernetes.io/unschedulable"},
-)
 
 
 def pod_of(workload: Object) -> Object | None:
@@ -43,14 +34,13 @@ def pod_of(workload: Object) -> Object | None:
     pod = instance_of("v1", "Pod", workload, template)
     if owner := controller_of(workload) if workload["kind"] == "Pod" else _reference_to(workload):
         pod = _owned_by(owner, pod)
-    spec = pod["spec"]
+    spec = without_gates(pod["spec"])
     spec.setdefault("restartPolicy", "Always")
-    spec.pop("schedulingGates", None)
     if names := [name_of(claim) for claim in list_at(workload, "spec", "volumeClaimTemplates")]:
         # A StatefulSet's controller adds these volumes, without which the pod is invalid.
         spec["volumes"] = [volume for volume in list_at(spec, "volumes") if at(volume, "name") not in names]
         spec["volumes"] += [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]
-    return pod
+    return pod | {"spec": spec}
 
 
 def for_service_of(pod: Object, claim: Object) -> Object:
@@ -83,7 +73,7 @@ def instance_of(api_version: str, kind: str, owner: Object, template: object) ->
 
 
 def pod_count(workload: Object) -> int:
-    """Returns how many pods a workload needs at a time. For a DaemonSet, use `runs_on` instead."""
+    """Returns how many pods a workload needs at a time. For a DaemonSet, use `may_run_on` instead."""
     spec = _spec_of(workload)
     at_once = number_at(spec, "replicas", default=number_at(spec, "parallelism", default=1))
     if spec.get("completions") is not None:
@@ -139,30 +129,6 @@ def ordinal_of(obj: Object) -> int:
     return int(end) if end.isdecimal() else -1
 
 
-def runs_on(pod: Object, node: Object) -> bool:
-    """Reports whether a DaemonSet creates this pod for a node. Raises ValueError for the operators Gt and Lt."""
-    spec = pod["spec"]
-    labels = dict_at(node, "metadata", "labels")
-    required = at(spec, "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
-    has_affinity = not required or any(
-        LabelSelector.of_object(term).matches(labels)
-        and all(
-            (name_of(node) in rule["values"]) == (rule["operator"] == "In") for rule in list_at(term, "matchFields")
-        )
-        for term in list_at(required, "nodeSelectorTerms")
-    )
-    is_selected = dict_at(spec, "nodeSelector").items() <= labels.items()
-    return has_affinity and is_selected and all(_tolerates(spec, taint) for taint in list_at(node, "spec", "taints"))
-
-
-def _tolerates(spec: Object, taint: Object) -> bool:
-    return taint["effect"] == "PreferNoSchedule" or any(
-        all(toleration.get(field) in (None, "", taint[field]) for field in ("key", "effect"))
-        and (toleration.get("operator") == "Exists" or text_at(toleration, "value") == text_at(taint, "value"))
-        for toleration in (*list_at(spec, "tolerations"), *_DAEMON_TOLERATIONS)
-    )
-
-
 def hooks_of(obj: Object) -> set[str]:
     """Returns the events for which Helm runs a Job or a pod, such as `pre-install`."""
     events = text_at(obj, "metadata", "annotations", "helm.sh/hook") if obj["kind"] in ("Job", "Pod") else ""
@@ -192,19 +158,6 @@ def ephemeral_volumes(pod: Object) -> Iterator[tuple[str, Object]]:
     for volume in list_at(pod, "spec", "volumes"):
         if template := at(volume, "ephemeral", "volumeClaimTemplate"):
             yield text_at(volume, "name"), template
-
-
-def is_finished(workload: Object) -> bool:
-    """Reports whether a Job or a pod has finished."""
-    if workload.get("kind") != "Job":
-        return text_at(workload, "status", "phase") in ("Succeeded", "Failed")
-    ends = ("Complete", "Failed", "SuccessCriteriaMet", "FailureTarget")
-    conditions = list_at(workload, "status", "conditions")
-    return any(at(condition, "type") in ends and at(condition, "status") == "True" for condition in conditions)
-
-
-def is_gated(pod: Object) -> bool:
-    return bool(list_at(pod, "spec", "schedulingGates"))
 
 
 def number_at(obj: object, *path: str, default: int = 0) -> int:

@@ -35,7 +35,7 @@ from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import own_namespace
+from apis.meta.unstructured import is_terminating, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.model.charged import ChargedObject
 from quotaapi.console.model.grant_effects import more_text
@@ -235,7 +235,7 @@ def missing_totals(bindings: Iterable[Object], quotas: Sequence[RawQuota], *, ma
         named = set(map("/".join, quotas_of(binding)))
         usual[secret_of(binding)].update(named & totals)
         # A quota that the user can't see might be the account's total.
-        if named <= known - totals and "deletionTimestamp" not in binding["metadata"]:
+        if named <= known - totals and not is_terminating(binding):
             lacking.append(binding)
     for binding in lacking:
         account = secret_of(binding)

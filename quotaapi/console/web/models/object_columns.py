@@ -8,7 +8,7 @@ from apis.garden.v1beta1.gardener.secretbindings import secret_of
 from apis.garden.v1beta1.quotas.enforcement import COUNTED_BY_CLIENTS, enforcement_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.meta.unstructured import own_namespace, text_at
+from apis.meta.unstructured import is_terminating, own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.model.grant_effects import more_text
 from quotaapi.console.text.display import with_end
@@ -40,7 +40,7 @@ def _decision(request: RawQuotaRequest, currency: str) -> Cell:
 
 
 def _binding_name(binding: Object) -> Cell:
-    ended = "deletionTimestamp" in binding["metadata"]
+    ended = is_terminating(binding)
     return Cell(binding["metadata"]["name"], note="Access ended" if ended else "")
 
 

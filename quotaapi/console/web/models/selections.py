@@ -6,13 +6,13 @@ from difflib import get_close_matches
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import some_names
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.values import Object
 
 Namespaces = Mapping[str, Mapping[str, str]]
 """Maps the name of each namespace to its labels."""
 
-NAME_LABEL: Final = "kubernetes.io/metadata.name"
 MAX_NAMED: Final = 30
 _MAX_CHECKED: Final = 10
 """The maximum number of unknown labels to report, because each one is compared with all existing labels."""

@@ -2,10 +2,11 @@
 
 from apis.garden.v1beta1.common.metric_names import COST, KNOWN, SUPPORTED, canonical_metric
 from apis.garden.v1beta1.gardener.workers import providers_in
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_allowed
-from quotaapi.console.web.models.selections import NAME_LABEL, Namespaces
+from quotaapi.console.web.models.selections import Namespaces
 from quotaapi.console.web.visit import Visit
 from quotaapi.kube.errors import KubeError
 

@@ -19,8 +19,8 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.names import dns1123_subdomain
-from apis.meta.unstructured import own_namespace
-from apis.meta.values import Object, ReadOnlyObject
+from apis.meta.unstructured import is_terminating, own_namespace
+from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.names import full_name, namespace_and_name
@@ -86,7 +86,7 @@ async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
             )
             or []
         )
-    totals = {quota["metadata"]["name"]: quota for quota in quotas if not _is_terminating(quota)}
+    totals = {quota["metadata"]["name"]: quota for quota in quotas if not is_terminating(quota)}
     return OwnedAccounts(await pickers.secrets(visit, namespace), bindings, totals)
 
 
@@ -145,7 +145,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
 
     found = await quota_reader.listed_bindings(visit, target_namespace)
     existing = [
-        binding for binding in found if secret_of(binding) == (namespace, secret) and not _is_terminating(binding)
+        binding for binding in found if secret_of(binding) == (namespace, secret) and not is_terminating(binding)
     ]
     changes = [(binding, added) for binding in existing if (added := lacking(binding))]
     if changes and visit.form.get("confirm") != _confirmation(visit):
@@ -179,10 +179,6 @@ def _effects(binding: Object, quotas: Sequence[RawQuota]) -> Iterator[str]:
         yield f"These clusters will be deleted once they are {days} days old."
 
 
-def _is_terminating(obj: ReadOnlyObject) -> bool:
-    return "deletionTimestamp" in obj["metadata"]
-
-
 async def end_access(visit: Visit) -> Screen:
     """Shows and handles the form that deletes all of a namespace's bindings to a cloud account.
 
@@ -195,7 +191,7 @@ async def end_access(visit: Visit) -> Screen:
         for binding in await quota_reader.listed_bindings(visit, namespace)
         if "/".join(secret_of(binding)) == account
     ]
-    if not (bindings := [binding for binding in found if not _is_terminating(binding)]):
+    if not (bindings := [binding for binding in found if not is_terminating(binding)]):
         raise ConsoleError(f"The namespace {namespace} has no access to the account {account}.", 404)
     for binding in bindings:
         await visit.require("delete", BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))

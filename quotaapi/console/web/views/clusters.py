@@ -18,6 +18,7 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.types.units import ZERO
+from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.model.charged import NODE, SERVICE, VOLUME, ChargedObject
@@ -145,11 +146,7 @@ async def extend(visit: Visit) -> Screen:
     bounds = bounds_of(shoot, applied)
     binding = [candidate for candidate in bounds if not await visit.may("update", "quotas", *candidate.quota)]
     bound = next(iter(binding), None)
-    possible = (
-        expires is not None
-        and "deletionTimestamp" not in shoot["metadata"]
-        and (bound is None or bound.latest > expires)
-    )
+    possible = expires is not None and not is_terminating(shoot) and (bound is None or bound.latest > expires)
     if expires is not None and possible and visit.posted:
         with visit.attempt():
             await _extend(visit, shoot, _asked(visit.form.get("until", ""), expires, bound))

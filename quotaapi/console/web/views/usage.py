@@ -14,7 +14,7 @@ from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
-from apis.meta.unstructured import own_namespace
+from apis.meta.unstructured import is_terminating, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import ChargedObject
@@ -204,7 +204,7 @@ async def _endable_accounts(visit: Visit, bindings: Sequence[Object]) -> list[st
     """
     allowed: dict[str, bool] = {}
     for binding in bindings:
-        if "deletionTimestamp" not in binding["metadata"]:
+        if not is_terminating(binding):
             account = "/".join(secret_of(binding))
             may = await visit.may("delete", BINDING_PLURALS[binding["kind"]], own_namespace(binding))
             allowed[account] = may and allowed.get(account, True)

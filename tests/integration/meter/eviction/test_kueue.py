@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
+from apis.kubernetes.kueue import API_VERSION, workloads_path
 from quotaapi.kube.errors import Forbidden, KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.kube.kueue import API_VERSION, workloads_path
 from quotaapi.meter.eviction.notices import KUEUE_SECONDS
 from quotaapi.meter.kueue.activation import INCOMPLETE
 from quotaapi.meter.kueue.controller import WorkloadController

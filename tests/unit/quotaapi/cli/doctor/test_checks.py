@@ -193,3 +193,12 @@ def test_unenforced_quotas_are_grouped_by_reason_and_come_with_the_servers_advic
     assert "x/c" in first.problem
     assert "advice for a" in first.remedy
     assert "advice for b" in second.remedy
+
+
+@pytest.mark.parametrize(("operator", "reasons"), [("In", []), ("NotIn", ["SharedNode"]), ("Gt", ["SharedNode"])])
+def test_pods_can_only_spread_to_nodes_that_their_affinity_allows(operator: str, reasons: list[str]) -> None:
+    term = {"matchExpressions": [{"key": "pool", "operator": operator, "values": ["1"]}]}
+    affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
+    pods = [crowded | {"spec": crowded["spec"] | {"affinity": affinity}} for crowded in CROWDED["pods"]]
+
+    assert [finding.reason for finding in problems({"pods": pods})] == reasons

@@ -11,11 +11,9 @@ from apis.meta.values import Object
 from quotaapi.console.plugin.why.existing import kept_pods
 from quotaapi.console.plugin.why.manifest import name_of, parse_objects
 from quotaapi.console.plugin.why.needs import Need, Timing, rollout_surge, total_of
-from quotaapi.console.plugin.why.workloads import runs_on
 from tests.helpers.objects.builders import a_core
 
 SIZES = st.integers(0, 9).map(Nanos)
-TAINT = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}
 
 
 @given(SIZES, st.integers(1, 5), st.lists(SIZES, max_size=5), st.integers(0, 6))
@@ -43,29 +41,6 @@ def test_the_upper_end_of_a_total_covers_the_lower_end_and_each_object(entries) 
 
     assert total.settled <= total.least <= total.most
     assert all(need.peak("cpu") <= max(total.most, 0) for need in needs)
-
-
-def requiring(**term: object) -> Object:
-    required = {"nodeSelectorTerms": [{field: [rule] for field, rule in term.items()}]}
-    return {"affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": required}}}
-
-
-@pytest.mark.parametrize(
-    ("spec", "taints", "expected"),
-    [
-        ({"nodeSelector": {"pool": "a"}}, [{"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}], True),
-        ({"nodeSelector": {"pool": "b"}}, [], False),
-        ({}, [TAINT], False),
-        ({"tolerations": [{"operator": "Exists"}]}, [TAINT], True),
-        ({"tolerations": [TAINT | {"value": "no"}]}, [TAINT], False),
-        (requiring(matchExpressions={"key": "pool", "operator": "NotIn", "values": ["a"]}), [], False),
-        (requiring(matchFields={"key": "metadata.name", "operator": "In", "values": ["one"]}), [], True),
-    ],
-)
-def test_a_daemon_set_only_runs_on_suitable_nodes(spec: Object, taints: list[Object], expected: bool) -> None:
-    node = {"metadata": {"name": "one", "labels": {"pool": "a"}}, "spec": {"taints": taints}}
-
-    assert runs_on({"spec": spec}, node) is expected
 
 
 @pytest.mark.parametrize(

@@ -76,7 +76,8 @@ class Cluster:
         """Stores a workload with some pods. They have no claims, so the quota's limits are what remains."""
         self.stored = {"status": {"updatedReplicas": pods}} | workload
         owner = {"kind": "ReplicaSet", "name": "web-5d8f", "controller": True}
-        owned = ({"name": f"web-5d8f-{number}", "ownerReferences": [owner]} for number in range(pods))
+        labels = {"rollouts-pod-template-hash" if workload["kind"] == "Rollout" else "pod-template-hash": "5d8f"}
+        owned = ({"name": f"web-5d8f-{number}", "labels": labels, "ownerReferences": [owner]} for number in range(pods))
         self.pods = [{**workload["spec"]["template"], "metadata": metadata, **pod_fields} for metadata in owned]
 
     async def limit(self, **spec: object) -> None:

@@ -6,7 +6,7 @@ import pytest
 
 from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
-from quotaapi.kube.workloads import workload_of
+from apis.kubernetes.workloads import workload_of
 from quotaapi.meter.workloads.attribution import FRAMEWORKS, Attribution, attribution_of, owning_pod_key
 from tests.helpers.objects.builders import a_meter
 from tests.helpers.server.process import ROOT

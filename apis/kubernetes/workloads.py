@@ -7,9 +7,9 @@ import re
 import sys
 from typing import Final, NamedTuple
 
-from apis.meta.unstructured import at, list_at, own_namespace, text_at
+from apis.kubernetes.kueue import is_queued
+from apis.meta.unstructured import controller_of, is_condition_true, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.kube.kueue import is_queued
 
 _JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-[0-9]{8}")
 """Matches the name of a CronJob's Job: the CronJob's name, followed by the scheduled time in minutes since 1970."""
@@ -24,11 +24,6 @@ class Workload(NamedTuple):
     namespace: str
     kind: str
     name: str
-
-
-def controller_of(obj: Object) -> Object | None:
-    """Returns the reference to an object's controlling owner, or None if it has none."""
-    return next((owner for owner in list_at(obj, "metadata", "ownerReferences") if at(owner, "controller")), None)
 
 
 def workload_of(obj: Object) -> Workload | None:
@@ -54,6 +49,25 @@ def top_level_workload_of(obj: Object) -> Workload | None:
         if revision and owner.name.endswith(f"-{revision}"):
             return Workload(owner.namespace, kind, sys.intern(owner.name.removesuffix(f"-{revision}")))
     return owner
+
+
+def belongs_to(pod: Object, workload: Object) -> bool:
+    """Reports whether a workload in a pod's namespace controls the pod, directly or through a ReplicaSet or a Job.
+
+    A pod also belongs to itself.
+    """
+    kind = workload["kind"]
+    name = text_at(workload, "metadata", "name")
+    if kind == "Pod":
+        return text_at(pod, "metadata", "name") == name
+    owner = controller_of(pod)
+    is_direct = (text_at(owner, "kind"), text_at(owner, "name")) == (kind, name)
+    return is_direct or top_level_workload_of(pod) == Workload(own_namespace(pod), kind, name)
+
+
+def has_job_finished(job: Object) -> bool:
+    """Reports whether a Job's outcome is decided, so that it creates no more pods."""
+    return any(is_condition_true(job, name) for name in ("Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"))
 
 
 def service_of(pod: Object) -> Workload | None:
