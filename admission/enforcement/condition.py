@@ -43,7 +43,7 @@ from admission.enforcement.meter_checks import (
 )
 from admission.enforcement.metering import Metering, MeterState
 from admission.enforcement.metric_checks import ignored_metrics, uncharged_metrics, uncounted_devices
-from admission.enforcement.verdict import MAX_NAMED, Verdict
+from admission.enforcement.verdict import Verdict, combined
 from admission.enforcement.volume_checks import uncharged_volumes
 from apis.garden.v1beta1.common.fields import (
     CANNOT_EVICT,
@@ -93,8 +93,8 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     found.sort(key=lambda verdict: verdict.reason in (METER_ONLY_WARNS, QUOTA_ONLY_WARNS, METERED))
     for status in ("False", "Unknown"):
         if worst := [verdict for verdict in found if verdict.status == status]:
-            return worst[0]._replace(message="; ".join(_messages(worst)))
-    said = _messages(found)
+            return combined(worst)
+    said = [combined(found).message] if found else []
     if meters:
         names = some_names([meter.name for meter in meters])
         said.insert(0, f"API requests that exceed a limit are refused by these Meters: {names}")
@@ -103,13 +103,6 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
         said.append(f"only {users} are known to count against {some_names(uncharged)}")
     reason = found[0].reason if found else METERED if meters else NO_METER_NEEDED
     return Verdict("True", reason, "; ".join(said))
-
-
-def _messages(verdicts: Sequence[Verdict]) -> list[str]:
-    """Returns the first messages, followed by the number of any others."""
-    messages = [verdict.message for verdict in verdicts[:MAX_NAMED]]
-    more = len(verdicts) - MAX_NAMED
-    return [*messages, f"and {more} more"] if more > 0 else messages
 
 
 def why_unenforced(quota: Object, metric: str, namespaces: Mapping[str, Object] | None, metering: Metering) -> str:

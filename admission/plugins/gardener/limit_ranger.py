@@ -13,6 +13,7 @@ from admission.shoots.prices.demand import demand_of
 from admission.shoots.prices.price_lists import NOTHING_LISTED, ProfilePrices, of_record
 from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.v1beta1.gardener.shootlimitrange import SHOOT_LIMIT_RANGE
+from apis.meta.abridging import abridged
 from apis.meta.errors import MAX_CAUSES, StatusError
 from apis.meta.field_errors import describe_defaults
 from apis.meta.storage.record import Record
@@ -115,9 +116,7 @@ def _refusal(attributes: Attributes, found: Mapping[str, LimitViolation], obj: O
     were filled in as defaults.
     """
     texts = [f"{message} ({_ranges(item.ranges)})" for message, item in found.items()]
-    left_out = len(texts) - MAX_CAUSES
-    if left_out > 0:
-        texts[MAX_CAUSES:] = [f"and {left_out} more"]
+    texts = abridged(texts, MAX_CAUSES)
     why = texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
     why = "; ".join([why, *describe_defaults(_defaults(attributes, found, obj))])
     return attributes.forbidden(why)

@@ -29,6 +29,7 @@ from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
 from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE
+from apis.meta.abridging import some_of
 from apis.meta.resource import Resource
 from apis.meta.types.units import ZERO, AnyAmount
 from apis.meta.unstructured import at
@@ -169,10 +170,8 @@ def _amounts(finding: _Finding, *, may_name: bool) -> str:
     if not highest.namespace:
         where = f"({highest.text})"
     elif may_name:
-        named = overruns[:_MAX_NAMED_NAMESPACES]
-        where = "in " + ", ".join(f"{overrun.namespace} ({overrun.text})" for overrun in named)
-        if others := len(overruns) - len(named):
-            where += f" and {others} more"
+        named = [f"{overrun.namespace} ({overrun.text})" for overrun in overruns[:_MAX_NAMED_NAMESPACES]]
+        where = "in " + some_of(named, _MAX_NAMED_NAMESPACES, total=len(overruns))
     elif len(overruns) == 1:
         where = f"in one namespace ({highest.text})"
     else:

@@ -13,6 +13,7 @@ from admission.quota.model.views import QuotaView, budget_of
 from admission.quota.write_rules.protection import describe_users
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
+from apis.meta.abridging import some_of
 from apis.meta.resource import Resource
 from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
@@ -69,9 +70,7 @@ def _children_warning(name: str, children: Sequence[QuotaView]) -> str:
 
 
 def _budget_warning(name: str, metrics: Sequence[str], *, is_deleted: bool) -> str:
-    listed = ", ".join(metrics[:_MAX_NAMED_METRICS])
-    if len(metrics) > _MAX_NAMED_METRICS:
-        listed += f" and {len(metrics) - _MAX_NAMED_METRICS} more"
+    listed = some_of(metrics, _MAX_NAMED_METRICS)
     if is_deleted:
         return (
             f"deleting quota {name} also deletes its budget for {listed}. Past spending stays on the "

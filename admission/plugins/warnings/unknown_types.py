@@ -15,6 +15,7 @@ from apis.garden.v1beta1.common.metric_names import COST, STORAGE, canonical_met
 from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.gardener.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.quotas.quota import QUOTA, is_meant_for_shoots
+from apis.meta.abridging import some_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record
@@ -101,8 +102,7 @@ def _unknown(names: Iterable[NamedType], profiles: Sequence[Record]) -> list[str
 
 
 def _warning(named: NamedType, known: Sequence[str]) -> str:
-    some = ", ".join(known[:MAX_WARNINGS]) + (", …" if len(known) > MAX_WARNINGS else "")
-    rest = f" (known: {some})" if known else ""
+    rest = f" (known: {some_of(known, MAX_WARNINGS)})" if known else ""
     missing = f"the {named.what} {go_quote(named.name)}"
     if named.what == _PRICE:
         missing = f"a machine type with a {MACHINE_PRICE}"

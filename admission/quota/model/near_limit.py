@@ -16,6 +16,7 @@ from apis.garden.v1beta1.common.amounts import money_text, shown_amount
 from apis.garden.v1beta1.common.fields import BELOW_THRESHOLD, EXHAUSTED, NEAR_LIMIT
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.budget_use import BudgetUse
+from apis.meta.abridging import abridged
 from apis.meta.types.times import format_rfc3339
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, find_condition
@@ -62,9 +63,7 @@ def near(limits: Sequence[QuotaLimit[Nanos]], used: Usage, percent: int) -> list
 
 def describe(metrics: Sequence[NearMetric | BudgetUse]) -> str:
     named = [str(metric) for metric in metrics[:MAX_NAMED_METRICS]]
-    if left_out := len(metrics) - len(named):
-        named.append(f"and {left_out} more")
-    return ", ".join(named)
+    return ", ".join(abridged(named, MAX_NAMED_METRICS, total=len(metrics)))
 
 
 def set_near_limit(

@@ -33,6 +33,7 @@ from typing import Final
 
 from admission.attributes import Attributes
 from apis.garden.v1beta1.common.fields import is_protected
+from apis.meta.abridging import some_of
 from apis.meta.unstructured import is_terminating
 
 MAX_NAMED_USERS: Final = 10
@@ -60,10 +61,5 @@ def describe_users(count: int, noun: str, names: Sequence[str]) -> str:
 
     `count` is their exact number. `names` are examples, and may not include the newest objects.
     """
-    named = names[:MAX_NAMED_USERS]
     text = f"{count} {noun}" if count == 1 else f"{count} {noun}s"
-    if named:
-        text += f": {', '.join(named)}"
-        if count > len(named):
-            text += f" and {count - len(named)} more"
-    return text
+    return f"{text}: {some_of(names, MAX_NAMED_USERS, total=count)}" if names else text

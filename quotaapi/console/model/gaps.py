@@ -6,6 +6,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.wire.bill import RawGap
+from apis.meta.abridging import abridged
 
 _MAX_CHARACTERS: Final = 30_000
 """Spreadsheets truncate a cell at 32,767 characters."""
@@ -27,9 +28,7 @@ def gaps_cell(gaps: Sequence[RawGap], day: date | None = None, namespace: str = 
     texts = [_describe(gap, namespace) for gap in relevant[:_MAX_LISTED]]
     while sum(map(len, texts)) > _MAX_CHARACTERS:
         texts.pop()
-    if len(relevant) > len(texts):
-        texts.append(f"and {len(relevant) - len(texts)} more")
-    return "; ".join(texts)
+    return "; ".join(abridged(texts, _MAX_LISTED, total=len(relevant)))
 
 
 def _describe(gap: RawGap, namespace: str) -> str:

@@ -6,7 +6,7 @@ The condition is stored, so that kubectl, the plugin, the web UI and the quota's
 import asyncio
 from collections.abc import Sequence
 
-from admission.enforcement.verdict import MAX_NAMED
+from admission.enforcement.verdict import combined
 from admission.enforcement.volume_checks import uncharged_volumes, volume_metrics
 from admission.quota.write_rules.readiness import ReadinessChange
 from apis.garden.storage_keys import resource_prefix
@@ -32,9 +32,8 @@ def volume_limits(context: ControllerContext) -> Controller:
         page = await context.reader.list(resource_prefix(QUOTA.plural), ListOptions(0, predicate=quotas.selects))
         for record in page.records:
             quota = record.object()
-            enforced = None
-            if problems := uncharged_volumes(limited_metrics(quota["spec"]), known)[:MAX_NAMED]:
-                enforced = problems[0]._asdict() | {"message": "; ".join(problem.message for problem in problems)}
+            problems = uncharged_volumes(limited_metrics(quota["spec"]), known)
+            enforced = combined(problems)._asdict() if problems else None
             if (change := ReadinessChange(record.key, quota, None, enforced)).is_needed:
                 await writer.write_ledgers(change)
             await asyncio.sleep(0)

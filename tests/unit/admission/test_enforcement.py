@@ -6,7 +6,7 @@ import pytest
 
 from admission.enforcement.condition import judge
 from admission.enforcement.metering import Metering, MeterState
-from admission.enforcement.verdict import Verdict
+from admission.enforcement.verdict import MAX_NAMED, Verdict, combined
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from tests.helpers.fakes.meter_states import HUB_UID, a_meter_state, state_in
 from tests.helpers.objects.builders import a_core, a_metered_cluster, a_quota, an_entry
@@ -207,3 +207,9 @@ def test_fifteen_uncounted_metrics_get_each_hint_once_and_none_is_hidden(pattern
 
     assert message.count(hint) == 1
     assert "and 5 more" in message
+
+
+def test_a_condition_counts_the_problems_that_it_does_not_name() -> None:
+    problems = [Verdict("False", "First", "a"), *[Verdict("Unknown", "Other", "b")] * (MAX_NAMED + 1)]
+
+    assert combined(problems) == ("False", "First", f"a; {'b; ' * (MAX_NAMED - 1)}and 2 more")

@@ -12,6 +12,7 @@ from apis.garden.v1beta1.common.amounts import money_text, parsed_nanos, readabl
 from apis.garden.v1beta1.common.metric_names import COST, MAX_NAME_LENGTH, SUPPORTED, canonical_metric
 from apis.group import GROUP
 from apis.meta import field_errors
+from apis.meta.abridging import some_of
 from apis.meta.field_errors import FieldError
 from apis.meta.resource import Column
 from apis.meta.schema.common_fields import namespace_name, object_name
@@ -196,8 +197,7 @@ def some_names(names: Collection[str], most: int = 10) -> str:
 
     A list of more than `most` names is cut off with "and N more".
     """
-    more = len(names) - most
-    return ", ".join(sorted(names)[:most]) + (f" and {more} more" if more > 0 else "")
+    return some_of(sorted(names), most)
 
 
 def amounts_text(amounts: Mapping[str, Any], currency: str = "") -> str:

@@ -12,6 +12,7 @@ from itertools import islice
 from typing import Any, Final
 
 from apis.garden.v1beta1.common.metric_names import MAX_NAME_LENGTH
+from apis.meta.abridging import abridged
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
 from apis.meta.schema.structural import Boolean, Integer, ListOf, MapOf, String, Struct
 from apis.meta.unstructured import at, find_condition, list_at, text_at
@@ -248,9 +249,7 @@ def derived_ready(obj: object, verdict: tuple[str, str, str], entries: Iterable[
 def complaints(noun: str, entries: Mapping[str, object]) -> str:
     """Joins the messages of the first few entries, as in `cluster east: MESSAGE; and 2 more`."""
     named = [f"{noun} {name}: {message_of(entry)}" for name, entry in islice(entries.items(), _MAX_NAMED)]
-    if len(entries) > _MAX_NAMED:
-        named.append(f"and {len(entries) - _MAX_NAMED} more")
-    return "; ".join(named)
+    return "; ".join(abridged(named, _MAX_NAMED, total=len(entries)))
 
 
 def message_of(entry: object) -> str:

@@ -9,6 +9,7 @@ from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, counts_as
 from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_QUOTA
+from apis.meta.abridging import some_of
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.exports import focus
 from quotaapi.console.exports.csv_export import csv_text
@@ -108,7 +109,7 @@ def only_bill(bills: Sequence[Bill]) -> Bill:
     could count spending twice.
     """
     if len(bills) > 1:
-        names = ", ".join(bill.quota for bill in bills[:5]) + (" and others" if bills[5:] else "")
+        names = some_of([bill.quota for bill in bills], 5)
         raise ConsoleError(
             f"A file can contain only one bill, but the quotas {names} each have their own. "
             "Choose one with --quota NAMESPACE/NAME. If you may read the whole bill, you can also use -A."
