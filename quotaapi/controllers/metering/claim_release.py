@@ -27,10 +27,12 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Final
 
+from apis.garden.v1beta1.metering.claim_emptying import EMPTYING_STEPS
 from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, Owner, has_other_finalizers
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, RETIREMENT_FINALIZER, is_retiring
 from apis.garden.v1beta1.register import METER, QUOTA_CLAIM, SHOOT
 from apis.meta import metrics
+from apis.meta.patch.patches import merge
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import at
 from quotaapi.apiserver.registry.request_options import DeleteOptions
@@ -128,11 +130,9 @@ async def _retire_claim(context: ControllerContext, record: Record) -> None:
     """
     claim = record.object()
     must_be_empty = at(claim, "spec", "objectRef", "cluster") and has_other_finalizers(claim)
-    if must_be_empty and (at(claim, "status", "running") or at(claim, "status", "observed")):
-        status = {**claim["status"], "running": {}, "observed": {}}
-        await context.patch(USER, record.key, lambda _newest: {**claim, "status": status}, "status")
-    elif must_be_empty and at(claim, "spec", "metrics"):
-        spec = {**claim["spec"], "metrics": {}}
-        await context.patch(USER, record.key, lambda _newest: {**claim, "spec": spec})
+    step = next((step for step in EMPTYING_STEPS if step.is_needed(claim)), None) if must_be_empty else None
+    if step:
+        emptied = merge(claim, step.patch)
+        await context.patch(USER, record.key, lambda _newest: emptied, step.subresource)
     else:
         await _release(context, record)

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple, cast
 
 from admission.meter_pricing.claim_items import parts_in
 from admission.quota.model.usage import decode, encode
-from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, metered_name
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, RESERVATIONS, metered_name
 from apis.garden.v1beta1.wire.quotaclaim import RawEviction, RawNode, RawNodeLabel, RawQuotaClaim, RawQuotaClaimStatus
 from apis.group import GROUP
 from apis.meta.encoding import codec
@@ -23,8 +23,6 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims.rule import AdmittedRequest, ClaimState, NodeRecord, Version, maximum
 from quotaapi.meter.workloads.attribution import Attribution, stored_attribution
-
-RESERVATIONS: Final = f"quota.{GROUP}/reservations"
 
 REPLACES: Final = f"quota.{GROUP}/replaces"
 """The annotation with the namespace and resourceVersion of the claim that was last merged into this one."""

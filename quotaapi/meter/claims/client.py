@@ -4,7 +4,7 @@ A write normally only succeeds if the claim's resourceVersion hasn't changed. Th
 `raise_status`, `show_eviction` and the creation of a claim.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, NoReturn, cast
@@ -12,13 +12,15 @@ from typing import Any, NoReturn, cast
 from admission.meter_pricing.claim_items import line_items_status
 from admission.quota.model.usage import Usage, encode
 from apis.garden.v1beta1.gardener.shoot import binding_of
+from apis.garden.v1beta1.metering.claim_emptying import EMPTYING_STEPS
 from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE, INCREASE, PROVISIONAL, increase_annotation
-from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, RESERVATIONS
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY, objections_of, refusal_message, shortages_of
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.group import GARDEN_V1BETA1
+from apis.meta.patch.patches import merge
 from apis.meta.types.selectors import escape_field_value
 from apis.meta.unstructured import at, dict_at, own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -31,7 +33,6 @@ from quotaapi.meter.claims.batches import Batcher
 from quotaapi.meter.claims.claim_format import (
     LABELS,
     REPLACES,
-    RESERVATIONS,
     Claim,
     ShownEviction,
     claim_name,
@@ -192,16 +193,7 @@ class ClaimStore:
         This only succeeds if the claim hasn't changed since it was read.
         """
         path = self._path(key, claim.namespace)
-        version = claim.resource_version
-        # With another finalizer the claim will remain, so empty it first.
-        if set(claim.finalizers) - {METER_FINALIZER}:
-            metadata = {"resourceVersion": version, "annotations": {RESERVATIONS: None}}
-            response = await self._patch(path, {"metadata": metadata, "spec": {"metrics": None}})
-            version = text_at(response.body, "metadata", "resourceVersion")
-            stopped = replace(claim.state, observed={}, running={})
-            version = await self._write_status(path, version, claim.state, stopped)
-        options = {"preconditions": {"resourceVersion": version}}
-        await self._send("DELETE", path, options, query=RELEASE_FINALIZER)
+        await release_claim(self._send, path, claim.resource_version, claim.finalizers)
 
     async def _refuse_unprotected(self, key: Key, claim: Claim) -> NoReturn:
         """Refuses to reserve quota in a claim that has already been released.
@@ -246,17 +238,13 @@ class ClaimStore:
             "spec": {**spec, "metrics": encode(state.asked)},
         }
 
-    async def _write_status(self, path: str, version: str, before: ClaimState, after: ClaimState) -> str:
-        """Updates the claim's status if it has changed, and returns the claim's resulting resourceVersion.
+    async def _write_status(self, path: str, version: str, before: ClaimState, after: ClaimState) -> None:
+        """Updates the claim's status if it has changed.
 
         The update only succeeds if the claim is still at `version`.
         """
-        status = _status_patch(before, after)
-        if not status:
-            return version
-        patch = {"metadata": {"resourceVersion": version}, "status": status}
-        response = await self._patch(f"{path}/status", patch)
-        return text_at(response.body, "metadata", "resourceVersion")
+        if status := _status_patch(before, after):
+            await self._patch(f"{path}/status", {"metadata": {"resourceVersion": version}, "status": status})
 
     def _identity(self, key: Key) -> Object:
         ref = self._ref | key._asdict()
@@ -286,6 +274,22 @@ class ClaimStore:
 
     def _path(self, key: Key, namespace: str) -> str:
         return f"{CLAIMS.path(namespace)}/{self._name(key)}"
+
+
+async def release_claim(
+    send: Callable[..., Awaitable[KubeResponse]], path: str, version: str, finalizers: Sequence[str]
+) -> None:
+    """Deletes a claim and removes the meter's finalizer. If another finalizer will keep the claim, empties it first.
+
+    `send` takes the arguments of `KubeClient.request`. It gets a conflict if the claim is no longer at `version`.
+    """
+    if set(finalizers) - {METER_FINALIZER}:
+        for subresource, removal in EMPTYING_STEPS:
+            target = f"{path}/{subresource}" if subresource else path
+            patch = merge(removal, {"metadata": {"resourceVersion": version}})
+            response = await send("PATCH", target, patch, content_type=MERGE_PATCH)
+            version = text_at(response.body, "metadata", "resourceVersion")
+    await send("DELETE", path, {"preconditions": {"resourceVersion": version}}, query=RELEASE_FINALIZER)
 
 
 def _meaning(error: Refused) -> Outdated | ClaimRefused:

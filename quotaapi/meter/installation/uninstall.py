@@ -5,14 +5,15 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER, has_other_finalizers
+from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.metering.meteredcluster import shoot_of_cluster
 from apis.meta.types.selectors import escape_field_value
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, NotFound
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find, find_by_list
-from quotaapi.meter.api_resources import CLAIMS, CLUSTERS, RELEASE_FINALIZER
+from quotaapi.meter.api_resources import CLAIMS, CLUSTERS
+from quotaapi.meter.claims.client import release_claim
 from quotaapi.meter.cluster.membership import belongs_elsewhere
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, InstallationError
 
@@ -23,11 +24,11 @@ _PASSES: Final = 3
 
 
 class _Listed(NamedTuple):
-    """A claim to release. `will_remain` is true if another finalizer keeps it afterwards."""
+    """A claim to release."""
 
     path: str
     resource_version: str
-    will_remain: bool
+    finalizers: list[str]
 
 
 async def installed_for(client: KubeClient, path: str) -> str | None:
@@ -94,25 +95,11 @@ def _if_metered(claim: Mapping[str, Any]) -> _Listed | None:
     if METER_FINALIZER not in metadata.get("finalizers", ()):
         return None
     path = f"{CLAIMS.path(metadata['namespace'])}/{metadata['name']}"
-    return _Listed(path, metadata["resourceVersion"], has_other_finalizers(claim))
+    return _Listed(path, metadata["resourceVersion"], metadata["finalizers"])
 
 
 async def _release(server: KubeClient, claims: Iterator[_Listed]) -> None:
     """Deletes claims and removes their finalizer. A claim that has changed is left for the next pass."""
     for claim in claims:
         with suppress(NotFound, Conflict):
-            version = await _empty(server, claim) if claim.will_remain else claim.resource_version
-            options = {"preconditions": {"resourceVersion": version}}
-            await server.request("DELETE", claim.path, options, query=RELEASE_FINALIZER)
-
-
-async def _empty(server: KubeClient, claim: _Listed) -> str:
-    """Ends a claim's charge and its spending, and returns its new resourceVersion."""
-    version = claim.resource_version
-    # Each of the two requests ignores the part that the other one writes.
-    empty = {"spec": {"metrics": None}, "status": {"observed": None, "running": None}}
-    for path in (f"{claim.path}/status", claim.path):
-        patch = {"metadata": {"resourceVersion": version}, **empty}
-        response = await server.request("PATCH", path, patch, content_type=MERGE_PATCH)
-        version = response.body["metadata"]["resourceVersion"]
-    return version
+            await release_claim(server.request, claim.path, claim.resource_version, claim.finalizers)

@@ -7,12 +7,13 @@ one.
 import asyncio
 from datetime import UTC, datetime, timedelta
 
+from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS
 from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION
 from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.types.quantity import nanos_of
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
-from quotaapi.meter.claims.claim_format import RESERVATIONS, claim_name, reservations_annotation
+from quotaapi.meter.claims.claim_format import claim_name, reservations_annotation
 from quotaapi.meter.claims.rule import AdmittedRequest, Version
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.etcd.inspection import current_revision

@@ -29,6 +29,7 @@ from admission.shoots.prices import charges
 from apis.garden import storage_keys
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS
 from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quota_fields import Scope
@@ -164,7 +165,7 @@ def test_the_meter_names_and_annotates_claims_as_in_the_sample() -> None:
         name = claim_format.claim_name(ref["cluster"], resource, Key(ref["namespace"], ref["name"]))
         assert name == claim["metadata"]["name"]
         requests = claim_format.parse_claim(claim).state.requests
-        stored = text_at(claim, "metadata", "annotations", claim_format.RESERVATIONS)
+        stored = text_at(claim, "metadata", "annotations", RESERVATIONS)
         assert claim_format.reservations_annotation(requests) == (stored or None)
         reservation_counts.append(len(requests))
 

@@ -17,6 +17,9 @@ from apis.meta.values import Object
 METER_FINALIZER: Final = f"quota.{GROUP}/metered"
 """The finalizer on the claims that a meter maintains. It ties a claim to the Meter for its `spec.objectRef`."""
 
+RESERVATIONS: Final = f"quota.{GROUP}/reservations"
+"""The annotation in which a meter records the admitted requests that might still be stored."""
+
 METERED_PREFIX: Final = "metered."
 """The name prefix of the claims that a meter maintains. Only claims with a cluster can have such names."""
 

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from apis.garden.storage_keys import resource_prefix
+from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
@@ -179,6 +180,7 @@ async def test_a_finalizer_does_not_keep_an_orphaned_claim_counting(
 
     claims = garden.served["quotaclaims"]
     claim = _raised(a_metered_claim())
+    claim["metadata"]["annotations"] = {RESERVATIONS: "[]"}
     claim["metadata"]["finalizers"].append("example.com/billing")
     await garden.create(claim)
     await claims.patch(USER, "garden-dev", "claim", started, WriteOptions(), subresource="status")
@@ -194,3 +196,4 @@ async def test_a_finalizer_does_not_keep_an_orphaned_claim_counting(
     assert left["metadata"]["finalizers"] == ["example.com/billing"]
     assert not left["status"].get("running")
     assert not left["status"].get("charged")
+    assert RESERVATIONS not in left["metadata"].get("annotations", {})

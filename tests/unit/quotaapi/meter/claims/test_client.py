@@ -4,10 +4,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS
 from apis.meta.types import names
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
-from quotaapi.meter.claims.claim_format import RESERVATIONS, claim_name, parse_claim
+from quotaapi.meter.claims.claim_format import claim_name, parse_claim
 
 PODS = ApiResource("", "v1", "pods")
 
