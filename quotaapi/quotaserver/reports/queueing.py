@@ -26,10 +26,10 @@ _RETRY_SECONDS: Final = 5
 
 
 class ReportQueue:
-    """Lets `seats` reports run at once, of which one user can have half."""
+    """Lets `seats` reports run at once, of which the last half only go to users who have none."""
 
     def __init__(self, seats: int) -> None:
-        self._seats = FairQueue(each=Limit(seats // 2), together=Limit(seats))
+        self._seats = FairQueue(each=Limit(seats // 2), together=Limit(seats), reserved_seats=seats // 2)
         self._places = Pool(_PLACES)
 
     @asynccontextmanager
@@ -46,7 +46,10 @@ class ReportQueue:
             if must_wait:
                 ticket.free_seats()
                 await self._seats.acquire(tenant, seats=1, cost=1)
-            occupied.callback(self._seats.release, tenant, 1)
+            try:
+                yield
+            finally:
+                self._seats.release(tenant, 1)
+            # Sending the response is a read again. A tenant can make this wait long, so it must not occupy our seat.
             if must_wait:
                 await ticket.start_read()
-            yield

@@ -66,7 +66,8 @@ async def test_waiting_reports_do_not_use_up_a_tenants_reads() -> None:
         await ticket.start_read()
         admitted.release()
         async with queue.seat(FINANCE):
-            ticket.release()
+            pass
+        ticket.release()
 
     async with asyncio.TaskGroup() as tasks, queue.seat(FINANCE):
         for _ in range(2 * tenants.limits.reads.seats):
@@ -117,3 +118,38 @@ async def test_a_report_waits_for_the_writes_in_progress(world: World, plural: s
     await world.read(plural)
 
     assert waits
+
+
+async def test_a_tenant_whose_reads_are_stuck_does_not_block_a_seat() -> None:
+    tenants = Tenants("example.com", TenantLimits(wait_seconds=600))
+    queue = ReportQueue(seats=2)
+    slow_downloads = [TenantTicket(tenants, FINANCE) for _ in range(tenants.limits.reads.seats)]
+    arrived = asyncio.Event()
+
+    async def report() -> None:
+        TICKET.set(TenantTicket(tenants, FINANCE))
+        await TICKET.get().start_read()
+        arrived.set()
+        async with queue.seat(FINANCE):
+            pass
+
+    async with asyncio.timeout(10), asyncio.TaskGroup() as tasks:
+        async with queue.seat(FINANCE):
+            waiting = tasks.create_task(report())
+            await arrived.wait()
+            for ticket in slow_downloads:
+                await ticket.start_read()
+
+        async with queue.seat(UserInfo("ada")), queue.seat(UserInfo("bob")):
+            assert not waiting.done(), "a response must not be sent without a seat among the reads"
+        slow_downloads[0].release()
+
+
+async def test_a_user_and_their_service_accounts_leave_a_seat_for_other_teams() -> None:
+    queue = ReportQueue(seats=4)
+    async with (
+        filled(queue, UserInfo("mallory")),
+        filled(queue, UserInfo("system:serviceaccount:mallory:default")),
+        filled(queue, FINANCE) as seated,
+    ):
+        assert seated == [0]
