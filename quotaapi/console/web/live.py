@@ -48,13 +48,15 @@ class UpdateBudget:
         self._bucket = TokenBucket(_UPDATE_MILLIS_PER_SECOND, _BURST_MILLIS)
 
     def is_due(self, outdated: Collection[asyncio.Future[None]], instant: float) -> bool:
-        """Reports whether to update a page. Its user's own change cancels the `outdated` tasks, and never waits."""
-        if not outdated or any(task.cancelled() for task in outdated):
-            return True
-        return any(task.done() for task in outdated) and not self._bucket.delay(instant)
+        """Reports whether to update a page, given the tasks that end when its lists are out of date."""
+        return not outdated or (any(task.done() for task in outdated) and not self.rest(instant))
+
+    def rest(self, instant: float) -> float:
+        """Returns the seconds until the next update is allowed."""
+        return self._bucket.delay(instant)
 
     def charge(self, started: float, ended: float) -> None:
-        if not self._bucket.delay(started):
+        if not self.rest(started):
             self._bucket.charge(min(round((ended - started) * 1000), _MAX_CHARGED_MILLIS), ended)
 
 
@@ -102,7 +104,8 @@ async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[byte
         try:
             # A silent watch does not prove that the server is there.
             await visit.call("GET", GROUP_PATH)
-            if budget.is_due(visit.outdated, started):
+            has_own_change = visit.reads and visit.reads.has_forgotten(visit.outdated)
+            if has_own_change or budget.is_due(visit.outdated, started):
                 page = await _render_again(view, visit)
                 budget.charge(started, time.monotonic())
         except KubeError as error:
@@ -119,7 +122,9 @@ async def _events(view: ViewFunction, visit: Visit) -> AsyncGenerator[tuple[byte
         # Pause for longer after a slow render, so that long lists that change constantly don't keep the API
         # server busy.
         await asyncio.sleep(max(PAUSE_SECONDS, min(time.monotonic() - started, HEARTBEAT_SECONDS)))
-        if visit.outdated:
+        if rest := budget.rest(time.monotonic()):
+            await asyncio.sleep(min(rest, HEARTBEAT_SECONDS))
+        elif visit.outdated:
             first = asyncio.FIRST_COMPLETED
             await asyncio.wait(visit.outdated, timeout=HEARTBEAT_SECONDS, return_when=first)
         else:

@@ -14,10 +14,11 @@ which arrives a moment later. The watches start at those lists' resourceVersions
 """
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
+from weakref import WeakSet
 
 from cachetools import LRUCache, TTLCache
 
@@ -75,6 +76,7 @@ class WatchedReads:
         self._tasks = tasks
         self._capacity = capacity
         self._outdated: dict[Read, asyncio.Task[None]] = {}
+        self._forgotten: WeakSet[asyncio.Task[None]] = WeakSet()
         self._kept: LRUCache[Read, KeptList] = LRUCache(MAX_ROWS, lambda kept: _weight(kept.listing))
         self._opened: TTLCache[tuple[Visitor, str], OpenedPage] = TTLCache(
             MAX_ROWS, _HANDOVER_SECONDS, getsizeof=OpenedPage.weight
@@ -109,9 +111,14 @@ class WatchedReads:
         is lagging.
         """
         for read in [cached for cached in self._outdated if cached.visitor == visitor]:
+            self._forgotten.add(self._outdated[read])
             self._drop(read)
         for key in [opened for opened in self._opened if opened[0] == visitor]:
             self._opened.pop(key, None)
+
+    def has_forgotten(self, outdated: Iterable[asyncio.Task[None]]) -> bool:
+        """Reports whether any of these tasks was ended by its user's own change."""
+        return any(task in self._forgotten for task in outdated)
 
     def close(self) -> None:
         for task in self._outdated.values():

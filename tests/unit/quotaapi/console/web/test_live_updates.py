@@ -13,11 +13,9 @@ def a_bill_read(rows: int) -> Any:
     return Mock(past=True, send=AsyncMock(return_value=Listing([{"rows": [{}] * rows}])))
 
 
-async def test_a_page_that_always_changes_rests_but_shows_its_users_own_change_at_once() -> None:
+async def test_a_page_that_always_changes_rests() -> None:
     changed = asyncio.Future[None]()
     changed.set_result(None)
-    forgotten = asyncio.Future[None]()
-    forgotten.cancel()
     budget = UpdateBudget()
     updates = []
 
@@ -25,10 +23,26 @@ async def test_a_page_that_always_changes_rests_but_shows_its_users_own_change_a
         if budget.is_due([changed], second):
             budget.charge(second, second + 1)
             updates.append(second)
-        assert budget.is_due([changed, forgotten], second)
 
     assert updates[:5] == [0, 1, 2, 3, 4]
     assert 100 <= len(updates) <= 115
+
+
+async def test_its_users_own_change_ends_a_pages_rest_but_a_full_cache_does_not() -> None:
+    budget = UpdateBudget()
+    for _ in range(100):
+        budget.charge(0, 1)
+    read = a_bill_read(1)
+    async with asyncio.TaskGroup() as tasks:
+        reads = WatchedReads(tasks, capacity=1)
+        evicted = (await reads.get(a_bill_read(1))).outdated
+        forgotten = (await reads.get(read)).outdated
+        reads.forget(read.visitor)
+
+    assert not budget.is_due([evicted], 0)
+    assert budget.is_due([evicted], 1000)
+    assert not reads.has_forgotten([evicted])
+    assert reads.has_forgotten([evicted, forgotten])
 
 
 async def test_large_reports_evict_each_other_without_causing_updates() -> None:
