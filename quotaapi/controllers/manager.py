@@ -21,7 +21,7 @@ from quotaapi.controllers.metering.backdating import Backdating
 from quotaapi.controllers.metering.claim_release import claim_release, cluster_retirement
 from quotaapi.controllers.metering.meter_liveness import meter_liveness
 from quotaapi.controllers.metering.meter_summary import meter_summary
-from quotaapi.controllers.metering.silent_clusters import silent_clusters
+from quotaapi.controllers.metering.silent_clusters import Reachability, silent_clusters
 from quotaapi.controllers.orphans.garbage_collector import garbage_collector
 from quotaapi.controllers.orphans.orphaned_objects import report_orphaned_objects
 from quotaapi.controllers.quotas.budget_refresh import budget_refresh
@@ -86,9 +86,11 @@ async def run_controllers(server: QuotaServer) -> None:
         namespaces = server.generic.serving.access.namespaces
         seconds = server.config.resync_interval_seconds
         tasks += recorder.run, partial(report_orphaned_objects, context, namespaces, seconds)
-    tasks += (partial(controller.run, context) for controller in _controllers(server, context, recorder))
+    reachability = Reachability(context.clock, partial(_has_etcd_trouble, server))
+    tasks += (partial(controller.run, context) for controller in _controllers(server, context, recorder, reachability))
     async with asyncio.TaskGroup() as group:
         group.create_task(_backdating(server).keep_forbidding())
+        group.create_task(reachability.run())
         await leader.run(tasks)
 
 
@@ -139,7 +141,7 @@ def _context(server: QuotaServer, fencing_token: Callable[[], FencingToken]) -> 
 
 
 def _controllers(
-    server: QuotaServer, context: ControllerContext, recorder: EventRecorder | None
+    server: QuotaServer, context: ControllerContext, recorder: EventRecorder | None, reachability: Reachability
 ) -> Iterator[Controller]:
     """Yields the controllers. `recorder` is None on a stand-alone server."""
     interval_seconds = server.config.resync_interval_seconds
@@ -157,7 +159,7 @@ def _controllers(
     yield claim_release(context)
     yield cluster_retirement(context)
     yield meter_liveness(context)
-    yield silent_clusters(context, partial(_has_etcd_trouble, server))
+    yield silent_clusters(context, reachability)
     yield meter_summary(context, server.generic.sources.namespaces)
     yield grant_expiration(context)
     yield request_cleanup(context)

@@ -8,13 +8,15 @@ Tenants must not be able to get their pods for free. They can delay their namesp
 whatever it says. They can silence a Shoot's meter, so Shoots are left out.
 
 The silence may also be the hub's fault. So after trouble with etcd, the meters first get time to reconnect. A new
-leader waits too, because it doesn't know what came before.
+server waits too, because it doesn't know what came before. Every replica keeps track of this, so that one that takes
+over as the leader needn't wait again.
 
 If no server was running when a cluster's time was up, `backdating` applies the rule instead.
 """
 
+import asyncio
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -29,7 +31,7 @@ from apis.meta.storage.record import Record
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.runtime.context import ControllerContext, controller_user
-from quotaapi.controllers.runtime.controller import ALL, Controller, for_each
+from quotaapi.controllers.runtime.controller import Controller, for_each
 from quotaapi.kube.controller_loop import Again
 
 _log = logging.getLogger(__name__)
@@ -39,29 +41,43 @@ _ROUND_SECONDS: Final = 1.0
 _TIME_TO_RECONNECT: Final = timedelta(seconds=TIMEOUT_SECONDS)
 
 
-def silent_clusters(context: ControllerContext, has_etcd_trouble: Callable[[], bool]) -> Controller:
-    """Returns the controller. `has_etcd_trouble` says whether etcd may be the reason for missing heartbeats."""
-    rounds = _Rounds(context, has_etcd_trouble)
-    return Controller("silent-clusters", rounds.reconcile, keys=rounds.begin_term, longest_retry_seconds=_ROUND_SECONDS)
+class Reachability:
+    """Tracks for how long this server has been able to store heartbeats."""
+
+    def __init__(self, clock: Callable[[], datetime], has_etcd_trouble: Callable[[], bool]) -> None:
+        self._clock = clock
+        self._has_etcd_trouble = has_etcd_trouble
+        self._since = clock()
+
+    def check(self) -> timedelta:
+        """Looks for trouble with etcd, and returns the time since the last trouble or since the server's start."""
+        now = self._clock()
+        if self._has_etcd_trouble():
+            self._since = now
+        return now - self._since
+
+    async def run(self) -> None:
+        """Keeps checking until it is cancelled."""
+        while True:
+            self.check()
+            await asyncio.sleep(_ROUND_SECONDS)
+
+
+def silent_clusters(context: ControllerContext, reachability: Reachability) -> Controller:
+    """Returns the controller."""
+    return Controller("silent-clusters", _Rounds(context, reachability).reconcile, longest_retry_seconds=_ROUND_SECONDS)
 
 
 class _Rounds:
-    def __init__(self, context: ControllerContext, has_etcd_trouble: Callable[[], bool]) -> None:
+    def __init__(self, context: ControllerContext, reachability: Reachability) -> None:
         self._context = context
-        self._has_etcd_trouble = has_etcd_trouble
-        self._listening_since = context.clock()
+        self._reachability = reachability
         self._stopped: dict[Sender, datetime] = {}
         """The recent stops. A meter that can write claims but no heartbeats undoes each one, so they must be rare."""
 
-    async def begin_term(self) -> Iterable[str]:
-        self._listening_since = self._context.clock()
-        return (ALL,)
-
     async def reconcile(self, _key: str) -> Again:
         now = self._context.clock()
-        if self._has_etcd_trouble():
-            self._listening_since = now
-        if now - self._listening_since >= _TIME_TO_RECONNECT:
+        if self._reachability.check() >= _TIME_TO_RECONNECT:
             self._stopped = {sender: time for sender, time in self._stopped.items() if now - time < STOP_AFTER}
             due = [last for last in due_by(self._context, now) if last.sender not in self._stopped]
             await for_each(due, self._stop, workers=1)

@@ -21,7 +21,7 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.manager import FencedAdmission
 from quotaapi.controllers.metering import backdating
 from quotaapi.controllers.metering.backdating import IMPORTED, SERVED, Backdating
-from quotaapi.controllers.metering.silent_clusters import due_by, silent_clusters, stop_spending
+from quotaapi.controllers.metering.silent_clusters import Reachability, due_by, silent_clusters, stop_spending
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import ALL, Controller
 from quotaapi.quotaserver.heartbeat_store import HeartbeatStore
@@ -67,7 +67,7 @@ async def billed(world: World) -> Decimal:
 
 
 def a_leader(world: World) -> Controller:
-    return silent_clusters(world.leader(), lambda: False)
+    return silent_clusters(world.leader(), Reachability(lambda: world.now, lambda: False))
 
 
 async def run_until(world: World, leader: Controller, minutes: float) -> None:
@@ -144,13 +144,13 @@ async def test_delayed_claims_keep_spending(world: World, progress: Progress) ->
 
 
 @pytest.mark.parametrize(("reconnects", "cost"), [(True, "65"), (False, "61.5")])
-@pytest.mark.parametrize("is_new_leader", [False, True])
-async def test_meters_get_time_to_reconnect(world: World, is_new_leader: bool, reconnects: bool, cost: str) -> None:
+@pytest.mark.parametrize("is_new_server", [False, True])
+async def test_meters_get_time_to_reconnect(world: World, is_new_server: bool, reconnects: bool, cost: str) -> None:
     has_trouble = Mock(return_value=False)
-    leader = silent_clusters(world.leader(), has_trouble)
-    if is_new_leader:
+    leader = silent_clusters(world.leader(), Reachability(lambda: world.now, has_trouble))
+    if is_new_server:
         world.now = minute(60)
-        await leader.keys()
+        leader = a_leader(world)
     else:
         has_trouble.return_value = True
         await run_until(world, leader, 60)
@@ -162,6 +162,23 @@ async def test_meters_get_time_to_reconnect(world: World, is_new_leader: bool, r
     await run_until(world, leader, 65)
 
     assert await billed(world) == Decimal(cost)
+
+
+@pytest.mark.parametrize(("had_trouble", "cost"), [(False, 10), (True, 11)])
+async def test_a_replica_that_takes_over_only_waits_if_it_has_seen_trouble(
+    world: World, had_trouble: bool, cost: int
+) -> None:
+    has_trouble = Mock(return_value=had_trouble)
+    reachability = Reachability(lambda: world.now, has_trouble)
+    successor = silent_clusters(world.leader(), reachability)
+    world.now = minute(9.5)
+    reachability.check()
+    has_trouble.return_value = False
+
+    await successor.keys()
+    await run_until(world, successor, 15)
+
+    assert await billed(world) == cost
 
 
 async def test_a_claim_that_is_restored_without_a_heartbeat_spends_for_another_ten_minutes(world: World) -> None:
@@ -194,7 +211,9 @@ async def test_a_meter_that_is_back_just_in_time_keeps_its_claim_running(world: 
 async def test_no_admission_webhook_is_asked(world: World) -> None:
     webhook = AsyncMock(side_effect=ConnectionError)
     claims = Store(replace(world.leader().stores["quotaclaims"].options, mutate=webhook, validate=webhook))
-    leader = silent_clusters(replace(world.leader(), stores={"quotaclaims": claims}), lambda: False)
+    leader = silent_clusters(
+        replace(world.leader(), stores={"quotaclaims": claims}), Reachability(lambda: world.now, lambda: False)
+    )
 
     await run_until(world, leader, 12)
 
