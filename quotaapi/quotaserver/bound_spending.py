@@ -2,7 +2,8 @@
 
 from datetime import date
 
-from apis.garden.storage_keys import idle_spending_prefix, month_key, resource_prefix
+from admission.quota.history.bookings import CorrectedMonth
+from apis.garden.storage_keys import corrected_key, idle_spending_prefix, month_key, resource_prefix
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta.storage.record import Record
@@ -32,11 +33,16 @@ async def read_month_corrections(backend: Backend, namespace: str, month: date) 
 
     They come from etcd, because the watch cache may still lack one that has just been created.
     """
-    revision = await backend.current_revision()
+    when = f"{month:%Y-%m}"
+    key = corrected_key(month, namespace)
+    revision, snapshots = await backend.read([key])
+    # Without this shortcut, a script that credits every namespace would take quadratic time.
+    if when not in CorrectedMonth.of_record(snapshots[key].record).sums.get(namespace, {}):
+        return []
     found: list[Record] = []
     async for page in read_pages(backend, resource_prefix(CORRECTION.plural), revision=revision):
         for record in page:
             spec = record.object()["spec"]
-            if (spec["namespace"], spec["date"]) == (namespace, f"{month:%Y-%m}"):
+            if (spec["namespace"], spec["date"]) == (namespace, when):
                 found.append(record)
     return found

@@ -28,6 +28,7 @@ class CorrectedDays:
 
     `records` has the accounts' ledgers and their history for the whole month. Ledgers are read as of `now_millis`.
     `current` are the namespace's present owners, which are only used if it has spent nothing in the whole month.
+    `month_bookings` has the earlier Corrections for the whole month, which change how much each owner still owes.
     """
 
     def __init__(
@@ -38,7 +39,9 @@ class CorrectedDays:
         earlier: CorrectedMonth,
         now_millis: int,
         current: Owners,
+        month_bookings: Sequence[Booking],
     ) -> None:
+        self._month_bookings = month_bookings
         self._current = current
         self.namespace = namespace
         self.earlier = earlier
@@ -85,11 +88,31 @@ class CorrectedDays:
         return self._net(account, self._when)
 
     def remaining(self, account: str) -> Amounts:
-        """Returns the largest possible credit. For a day, it is less than `net` if the whole month has less left."""
-        of_month = self._net(account, self._month)
-        return {
-            metric: max(min(amount, of_month.get(metric, ZERO)), ZERO) for metric, amount in self.net(account).items()
-        }
+        """Returns the largest possible credit. For a day, it is less than `net` if the month has less left."""
+        net = self.net(account)
+        bounds = [net, self._net(account, self._month)]
+        if self._when != self._month and self._has_changed_owners(account):
+            bounds += (self._owed_by(account, day.owners) for day in self.days(account))
+        return {metric: max(min(bound.get(metric, ZERO) for bound in bounds), ZERO) for metric in net}
+
+    def _has_changed_owners(self, account: str) -> bool:
+        days = self._within(account, self._month)
+        return any(not _are_same(day.owners, days[0].owners) for day in days)
+
+    def _owed_by(self, account: str, owners: Owners) -> Amounts:
+        """Returns an account's spending on the month's days with these owners, including their Corrections."""
+        owed: Amounts = {}
+        for day in self._within(account, self._month):
+            if _are_same(day.owners, owners):
+                owed = added(owed, self._net(account, day.date.isoformat()))
+        for share in self._month_shares(account):
+            if _are_same(share.owners, owners):
+                owed = added(owed, share.spent)
+        return owed
+
+    def _month_shares(self, account: str) -> list[AccountEntry]:
+        shares = (share for booking in self._month_bookings for share in booking.shares or [booking.accounts])
+        return [share[account] for share in shares if account in share]
 
     def entry(self, account: str, amounts: Amounts) -> AccountEntry:
         """Returns an account's share of a Correction. A credit is limited to the account's remaining spending."""
@@ -101,10 +124,9 @@ class CorrectedDays:
         }
         return AccountEntry(spent, self.owners()[account][-1])
 
-    def shares(self, entries: Entries, earlier: Sequence[Booking]) -> tuple[Entries, ...]:
+    def shares(self, entries: Entries) -> tuple[Entries, ...]:
         """Divides a Correction among the owners of the corrected days, in proportion to what each was billed.
 
-        `earlier` has the Corrections for the whole month, which change how much each owner can be credited.
         Returns no shares if the owners never changed.
         """
         stretches = self._stretches(entries)
@@ -114,24 +136,21 @@ class CorrectedDays:
         for account, entry in entries.items():
             numbers = [number for number, stretch in enumerate(stretches) if account in stretch]
             billed = [stretches[number][account] for number in numbers]
-            booked = [
-                share[account]
-                for booking in earlier
-                for share in booking.shares or [booking.accounts]
-                if account in share
-            ]
+            booked = self._month_shares(account)
             billed = _still_billed(billed, booked, {metric for metric, amount in entry.spent.items() if amount < 0})
             for number, share in zip(numbers, _divided(entry.spent, billed), strict=True):
                 shares[number][account] = share
         return tuple(shares)
 
-    def division_errors(self, amounts: Amounts, earlier: Sequence[Booking]) -> Iterator[FieldError]:
-        """Yields an error for a credit if `earlier`, which was read before the transaction, is out of date."""
+    def division_errors(self, amounts: Amounts) -> Iterator[FieldError]:
+        """Yields an error for a credit if `month_bookings`, which was read before the transaction, is outdated."""
+        if not any(map(self._has_changed_owners, self._days)):
+            return
         unknown = self.earlier.sums.get(self.namespace, {}).get(self._month, {})
-        for booking in earlier:
+        for booking in self._month_bookings:
             unknown = added(unknown, negated(booking.accounts[self.namespace].spent))
         if any(amount < 0 and unknown.get(metric) for metric, amount in amounts.items()):
-            detail = "has several owners, and has just had another correction; try again, or credit single days"
+            detail = "this month has several owners, and has just had another correction; try again"
             yield field_errors.invalid("spec.date", self._when, detail)
 
     def _stretches(self, accounts: Iterable[str]) -> list[dict[str, AccountEntry]]:

@@ -5,7 +5,7 @@ bill. Its `spec.date` only says which day or month was wrong. That time limits t
 *owners*: the quotas and labels that the Correction is attributed to. They are copied into the Correction's `Booking`.
 If the owners changed within a month, each gets a share in proportion to what it was billed. For a credit, that
 includes its shares of earlier Corrections, so a full refund leaves every quota and label at zero.
-A charge needs no spending, because a gap leaves none.
+A day's credit can't exceed what that day's owners still owe. A charge needs no spending, because a gap leaves none.
 
 **People know rounded amounts.** A credit of 463.31 for a spending of 463.3096 is a full refund, and books 463.3096.
 
@@ -111,9 +111,9 @@ class CorrectionChange(_BookingChange):
         """Reads what a transaction can't search for, and the namespace's owners. Raises storage errors."""
         if found := await dependencies.namespaces.for_write(self._spec["namespace"], creates=False, again=True):
             self._current = found.selection
-        first, last = days_of(self._spec["date"])
-        is_month_credit = first < last and min(amounts_of(self._correction).values()) < 0
-        earlier = await dependencies.month_corrections(self._spec["namespace"], first) if is_month_credit else ()
+        first, _ = days_of(self._spec["date"])
+        is_credit = min(amounts_of(self._correction).values()) < 0
+        earlier = await dependencies.month_corrections(self._spec["namespace"], first) if is_credit else ()
         now_millis = millis_of(dependencies.clock())
         self.use(await dependencies.bound_spending(self._spec["namespace"], first), earlier, now_millis)
 
@@ -130,11 +130,12 @@ class CorrectionChange(_BookingChange):
         keys = _spending_keys(self._spec)
         if missing := keys - known.keys():
             return RequiredKeys(missing=missing)
-        days = _read_days(
-            self._spec, lambda key: known[key].record, self._now_millis, self._bound, self._current.owners
-        )
+        days = self._days(lambda key: known[key].record)
         quotas = self._quotas(days)[:MAX_QUOTAS]
         return RequiredKeys(keys.union(*(budget_keys(days.namespace, quota) for quota in quotas)))
+
+    def _days(self, read: Callable[[str], Record | None]) -> CorrectedDays:
+        return _read_days(self._spec, read, self._now_millis, self._bound, self._current.owners, self._month_bookings)
 
     def _quotas(self, days: CorrectedDays) -> list[str]:
         """Returns the quotas whose budgets are to change, as `namespace/name`."""
@@ -144,7 +145,7 @@ class CorrectionChange(_BookingChange):
 
     def _plan(self, balances: Balances) -> tuple[Object, CorrectedDays, Booking]:
         self._refuse(_age_errors(self._spec["date"], balances.now_millis))
-        days = _read_days(self._spec, balances.read, self._now_millis, self._bound, self._current.owners)
+        days = self._days(balances.read)
         quotas = self._quotas(days)
         accounts = {
             account: days.entry(account, amounts_of(self._correction))
@@ -152,9 +153,8 @@ class CorrectionChange(_BookingChange):
             if account == days.namespace or any(quota.name in quotas for owners in of_days for quota in owners.quotas)
         }
         self._refuse((*days.date_errors(amounts_of(self._correction)), *self._quota_errors(balances, quotas)))
-        shares = days.shares(accounts, self._month_bookings)
-        if shares:
-            self._refuse(days.division_errors(amounts_of(self._correction), self._month_bookings))
+        self._refuse(days.division_errors(amounts_of(self._correction)))
+        shares = days.shares(accounts)
         self.warnings = tuple(self._warnings(days, is_divided=bool(shares)))
         selection = balances.namespace_ledger(days.namespace).selection
         spent_on = [day.date for day in days.days(days.namespace)]
@@ -276,11 +276,14 @@ def _read_days(
     now_millis: int,
     bound: Sequence[Record] = (),
     current: Owners | None = None,
+    month_bookings: Sequence[Booking] = (),
 ) -> CorrectedDays:
     sum_key = corrected_key(days_of(spec["date"])[0], spec["namespace"])
     own = filter(None, map(read, _spending_keys(spec) - {sum_key}))
     earlier = CorrectedMonth.of_record(read(sum_key))
-    return CorrectedDays(spec["namespace"], spec["date"], (*own, *bound), earlier, now_millis, current or Owners())
+    return CorrectedDays(
+        spec["namespace"], spec["date"], (*own, *bound), earlier, now_millis, current or Owners(), month_bookings
+    )
 
 
 def _age_errors(when: str, now_millis: int) -> Iterator[FieldError]:

@@ -311,3 +311,19 @@ async def test_a_refund_gives_nothing_to_an_owner_that_was_refunded_before(world
     rows = (await world.bill("groupBy=label:team"))["rows"]
     assert {row["name"]: row["net"]["cost"] for row in rows if "net" in row} == {"a": "0", "b": "0"}
     assert [row["name"] for row in rows if "correction" in row] == ["a", "b"]
+
+
+async def test_a_days_credit_is_limited_to_what_its_owner_still_owes(world: World) -> None:
+    await world.have(budgeted("a"), budgeted("b"))
+    await spend(world, "shop", "120", "a")
+    world.wait(days=1)
+    await world.relabel("shop", team="b")
+    await world.have(a_claim("next", {"cost": "120"}, namespace="shop", binding=None))
+    world.wait(hours=1)
+    await create(world, "half", terms("-120", "2026-01"))
+
+    assert await refused_at(world, terms("-61")) == ["spec.metrics[cost]"]
+    assert budgets(await create(world, "rest", terms("-60"))) == {"a": ("60", "0")}
+
+    rows = (await world.bill("groupBy=label:team"))["rows"]
+    assert {row["name"]: row["net"]["cost"] for row in rows if "net" in row} == {"a": "0", "b": "60"}
