@@ -63,15 +63,10 @@ class QuotaConfig(Config):
 
 def validate_plugins(config: QuotaConfig) -> None:
     """Raises ConfigError if the configuration names an unknown plugin, or disables a plugin that is required."""
-    known = sorted((*OPTIONAL_PLUGINS, *REQUIRED_PLUGINS))
-    enabled = list(config.enable_admission_plugins)
-    for name in (*enabled, *config.disable_admission_plugins):
-        if name not in known:
-            raise ConfigError(f"there is no admission plugin {name}; choose from {', '.join(known)}")
-    if config.require_deletion_confirmation:
-        enabled.append("DeletionConfirmation")
     for name in config.disable_admission_plugins:
         if name in REQUIRED_PLUGINS:
             raise ConfigError(f"admission plugin {name} cannot be disabled: {REQUIRED_PLUGINS[name]}")
-        if name in enabled:
-            raise ConfigError(f"admission plugin {name} is disabled, but another flag requires it")
+        if name not in OPTIONAL_PLUGINS:
+            raise ConfigError(f"there is no admission plugin {name}; choose from {', '.join(sorted(OPTIONAL_PLUGINS))}")
+        if name == "DeletionConfirmation" and config.require_deletion_confirmation:
+            raise ConfigError(f"admission plugin {name} is disabled, but --require-deletion-confirmation needs it")

@@ -56,7 +56,7 @@ from quotaapi.quotaserver.tables import tables
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 
 _VIEWS_PER_QUOTA = 10
-"""The size of the cache for decoded bindings and charge targets, as a multiple of the quota cache's size."""
+"""The number of cached records of each type, as a multiple of `--quota-cache-size`."""
 
 _REPORT_VIEWS = 10_000
 """The size of the reports' cache for decoded quotas and namespace ledgers. A large cluster fills half of it."""

@@ -49,7 +49,6 @@ class Config:
     max_requests_inflight: int = 400
     max_mutating_requests_inflight: int = 200
     shutdown_grace_seconds: float = 10.0
-    enable_admission_plugins: Sequence[str] = ()
     disable_admission_plugins: Sequence[str] = ()
     log_level: str = "INFO"
     logging_format: str = "text"

@@ -68,8 +68,8 @@ def config_of(options: argparse.Namespace, *, in_pod: bool = False) -> QuotaConf
         given["in_cluster"] = in_pod and "kubeconfig" not in given
     verbosity = given.pop("v", 0)
     if verbosity >= _LOG_DEBUG:
-        given.setdefault("log_level", "DEBUG")
-    given["log_requests"] = verbosity >= _LOG_REQUESTS or given.get("log_level") == "DEBUG"
+        given["log_level"] = "DEBUG"
+    given["log_requests"] = verbosity >= _LOG_REQUESTS
     if "etcd_servers" not in given:
         given.setdefault("etcd_max_txn_ops", MAX_TXN_OPERATIONS)
     config = QuotaConfig(**given)
@@ -218,7 +218,12 @@ def _add_quota_flags(add: _Add) -> None:
         metavar="N",
         help="number of batches that quota admission evaluates in parallel (default 5)",
     )
-    add("--quota-cache-size", type=positive, metavar="N", help="number of decoded quotas to cache (default 100)")
+    add(
+        "--quota-cache-size",
+        type=positive,
+        metavar="N",
+        help="cache up to 10 x N decoded quotas, and as many bindings and namespaces (default 100)",
+    )
     add(
         "--admission-timeout",
         type=duration,
@@ -245,13 +250,6 @@ def _add_quota_flags(add: _Add) -> None:
 
 
 def _add_admission_flags(add: _Add) -> None:
-    add(
-        "--enable-admission-plugins",
-        type=_names,
-        action="extend",
-        metavar="NAMES",
-        help="comma-separated admission plugins that must be enabled. All plugins are enabled by default",
-    )
     add(
         "--disable-admission-plugins",
         type=_names,
@@ -342,13 +340,6 @@ def _add_request_flags(add: _Add) -> None:
 
 
 def _add_log_flags(add: _Add) -> None:
-    add(
-        "--log-level",
-        type=str.upper,
-        choices=("DEBUG", "INFO", "WARNING", "ERROR"),
-        metavar="LEVEL",
-        help="debug, info, warning or error (default info). Takes precedence over --v",
-    )
     add(
         "--v",
         "-v",

@@ -94,16 +94,14 @@ def test_the_image_listens_on_all_addresses_and_on_the_port_that_it_exposes() ->
     assert config.secure_port == int(instructions["EXPOSE"])
 
 
-def test_log_level_takes_precedence_over_verbosity() -> None:
+def test_verbosity_adds_requests_and_then_debug_messages() -> None:
     def chosen(*flags: str) -> tuple[str, bool]:
         config = parse(flags)
         return config.log_level, config.log_requests
 
     assert chosen() == ("INFO", False)
-    assert chosen("--log-level", "debug") == ("DEBUG", True)
     assert chosen("-v", "3") == ("INFO", True)
     assert chosen("-v", "4") == ("DEBUG", True)
-    assert chosen("-v", "4", "--log-level", "Warning") == ("WARNING", True)
 
 
 _FILES = [
@@ -222,12 +220,11 @@ def test_disabled_admission_plugins_add_up() -> None:
 @pytest.mark.parametrize(
     ("options", "facts"),
     [
-        ("--enable-admission-plugins=PodSecurity", ["PodSecurity", "LimitRanger"]),
+        ("--disable-admission-plugins=PodSecurity", ["PodSecurity", "LimitRanger"]),
         ("--disable-admission-plugins=QuotaAdmission", ["QuotaAdmission", "disabled"]),
-        ("--disable-admission-plugins=CreatedBy --enable-admission-plugins=CreatedBy", ["CreatedBy", "another flag"]),
         (
             "--disable-admission-plugins=DeletionConfirmation --require-deletion-confirmation",
-            ["DeletionConfirmation", "another flag"],
+            ["DeletionConfirmation", "--require-deletion-confirmation"],
         ),
     ],
 )
