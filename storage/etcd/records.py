@@ -26,11 +26,6 @@ FORMAT = 6
 docs/reference/compatibility.md.
 """
 
-PILOT_FORMAT = 5
-"""The last format before the first release. No release reads it."""
-
-PILOT_ADVICE = 'To keep the data, follow the steps under "Data in format 5" in CHANGELOG.md'
-
 _START = b'{"v":%d,"p":"' % FORMAT
 _WRITE_ID = _START + b'%03d","t":"%b"'
 _POSITION = slice(12, 15)
@@ -130,9 +125,7 @@ def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:
         version = wire.decode(line).get("v") if newline else None
     except (ValueError, AttributeError):
         version = None
-    if version == PILOT_FORMAT:
-        what = f"is stored in format {version}, and this release reads format {FORMAT}. {PILOT_ADVICE}"
-    elif version not in (None, FORMAT):
+    if version not in (None, FORMAT):
         what = f"is stored in format {version!r}, which this server does not know"
     else:
         what = "is not a record of this server"

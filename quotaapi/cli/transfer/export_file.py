@@ -19,7 +19,7 @@ from typing import IO, Final, NamedTuple
 from apis.meta.storage.record import HEADER_FIELDS, Header, Record
 from apis.meta.values import Object
 from storage.etcd import wire
-from storage.etcd.records import FORMAT, PILOT_ADVICE, PILOT_FORMAT
+from storage.etcd.records import FORMAT
 
 _KIND: Final = "QuotaapiExport"
 
@@ -124,9 +124,7 @@ def _check_first_line(fields: Object) -> None:
         )
     version = fields.get("format")
     if version != FORMAT:
-        advice = (
-            PILOT_ADVICE if version == PILOT_FORMAT else "Import it with the release that exported it, or a later one"
-        )
+        advice = "Import it with the release that exported it, or a later one"
         raise InvalidExport(f"it is in format {version!r}, and this release reads format {FORMAT}. {advice}")
 
 

@@ -25,7 +25,7 @@ from quotaapi.cli.demo.server import serve_demo
 from quotaapi.cli.temporary import CURRENCY
 from quotaapi.cli.transfer import command as transfer
 from quotaapi.cli.transfer import stores
-from quotaapi.cli.transfer.export_file import ExportWriter, InvalidExport, check_export, read_records
+from quotaapi.cli.transfer.export_file import ExportWriter, check_export, read_records
 from storage.etcd import bulk_load
 from storage.etcd.compaction import Compaction
 from storage.etcd.records import FORMAT
@@ -115,13 +115,6 @@ DAMAGES: dict[str, Callable[[bytes], bytes]] = {
     "two exports in one": lambda data: data + data,
     "a later format": lambda data: data.replace(b'"format":%d' % FORMAT, b'"format":99'),
 }
-
-
-def test_the_error_for_format_5_says_how_to_convert_it() -> None:
-    old = SAMPLE.read_bytes().replace(b'"format":%d' % FORMAT, b'"format":5')
-
-    with pytest.raises(InvalidExport, match=r"is in format 5.*CHANGELOG"):
-        check_export(BytesIO(old))
 
 
 async def test_a_damaged_file_changes_nothing(tmp_path: Path, own_etcd_url: str) -> None:

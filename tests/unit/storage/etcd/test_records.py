@@ -126,8 +126,3 @@ def test_only_short_headers_stay_in_memory(machine_types: int, shared: bool) -> 
 
     assert first == header
     assert (first is second) is shared
-
-
-def test_the_error_for_format_5_says_how_to_convert_it() -> None:
-    with pytest.raises(UnreadableRecord, match=r"stored in format 5.*CHANGELOG"):
-        records.decode("k", 9, value().replace(b'"v":6', b'"v":5'))
