@@ -3,7 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
-from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION, is_hub, is_retiring, shoot_of_cluster
+from apis.garden.v1beta1.metering.allowed_namespaces import UNRESTRICTED, allowed_namespaces, annotated_namespaces
+from apis.garden.v1beta1.metering.meteredcluster import is_hub, is_retiring, shoot_of_cluster
 from apis.garden.v1beta1.register import SHOOT
 from apis.group import GROUP, VERSION
 from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
@@ -47,13 +48,16 @@ async def desired_objects(client: KubeClient, member: Member, namespaces: Sequen
             f"{member.name} has joined as a Shoot: create its MeteredCluster with spec.shootRef first. To use the name "
             f"for another cluster, run `kubectl delete serviceaccounts,clusterroles -A -l {LABEL}={member.name}`"
         )
-    allowed = _earlier_namespaces(roles) if namespaces is None else namespaces
+    allowed = namespaces or []
+    if namespaces is None and not shoot:
+        allowed = _earlier_namespaces(member, stored, roles)
     missing = [name for name in allowed if not await _is_active(client, name)]
     if missing and namespaces:
         raise JoinFailed(f"--namespaces: create these namespaces on the hub first: {', '.join(missing)}")
     identity = member.identity(allowed, shoot)
     return [
-        member.metered_cluster(allowed),
+        # During an upgrade, and after a rollback, some servers read only the annotation.
+        member.metered_cluster(allowed, annotated=bool(annotated_namespaces(stored))),
         *(obj for obj in identity if obj["metadata"].get("namespace") not in missing),
     ]
 
@@ -74,11 +78,20 @@ def _is_for_a_shoot(role: Object) -> bool:
     return any(SHOOT.plural in list_at(rule, "resources") for rule in list_at(role, "rules"))
 
 
-def _earlier_namespaces(roles: Sequence[Object]) -> list[str]:
-    for role in roles:
-        if names := text_at(role, "metadata", "annotations", NAMESPACES_ANNOTATION):
-            return names.split(",")
-    return []
+def _earlier_namespaces(member: Member, cluster: Object | None, roles: Sequence[Object]) -> list[str]:
+    """Returns the namespaces that a member already has, or an empty list for all.
+
+    The MeteredCluster can differ from the roles because someone has edited it, or because it comes from a backup.
+    Either list may be the newer one, so the user has to choose.
+    """
+    listed = allowed_namespaces(cluster)
+    granted = next(filter(None, map(annotated_namespaces, roles)), frozenset({UNRESTRICTED})) if roles else listed
+    if listed and listed != granted:
+        raise JoinFailed(
+            f"the MeteredCluster {member.name} lists the namespaces {','.join(sorted(listed))!r}, but its roles are "
+            f"for {','.join(sorted(granted))!r}: pass the right ones with --namespaces"
+        )
+    return sorted(granted - {UNRESTRICTED})
 
 
 async def _is_active(client: KubeClient, namespace: str) -> bool:

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION, UNRESTRICTED
+from apis.garden.v1beta1.metering.allowed_namespaces import NAMESPACES_ANNOTATION, UNRESTRICTED
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
@@ -36,10 +36,17 @@ class Member:
         """The query that selects the member's objects in a list."""
         return {"labelSelector": f"{LABEL}={self.name}"}
 
-    def metered_cluster(self, namespaces: Sequence[str] = ()) -> Object:
-        """Returns the MeteredCluster without a spec, so that applying it keeps an administrator's settings."""
-        metadata = {"name": self.name, "annotations": {NAMESPACES_ANNOTATION: ",".join(namespaces) or UNRESTRICTED}}
-        return {"apiVersion": str(GARDEN_V1BETA1), "kind": "MeteredCluster", "metadata": metadata}
+    def metered_cluster(self, namespaces: Sequence[str] = (), *, annotated: bool = False) -> Object:
+        """Returns the MeteredCluster with only its namespaces, so that applying it keeps the other settings.
+
+        If `annotated` is set, the namespaces are in the deprecated annotation too.
+        """
+        listed = list(namespaces) or [UNRESTRICTED]
+        metadata: Object = {"name": self.name}
+        if annotated:
+            metadata["annotations"] = {NAMESPACES_ANNOTATION: ",".join(listed)}
+        spec = {"namespaces": listed}
+        return {"apiVersion": str(GARDEN_V1BETA1), "kind": "MeteredCluster", "metadata": metadata, "spec": spec}
 
     def identity(self, namespaces: Sequence[str], shoot: tuple[str, str] | None) -> list[Object]:
         """Returns the account with its roles and bindings. See `cluster_roles` for the arguments."""

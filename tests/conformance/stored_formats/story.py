@@ -8,7 +8,6 @@ import asyncio
 from datetime import UTC, datetime, timedelta
 
 from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS
-from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION
 from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.types.quantity import nanos_of
 from quotaapi.kube.keys import Key
@@ -98,8 +97,7 @@ async def _have_shoots(api: Api) -> None:
 
 async def _have_member(api: Api) -> None:
     """Creates the member `west`, which may only charge two namespaces, and a claim of it."""
-    west = builders.a_metered_cluster("west", action="Warn")
-    west["metadata"]["annotations"] = {NAMESPACES_ANNOTATION: "speech,vision"}
+    west = builders.a_metered_cluster("west", action="Warn", namespaces=["speech", "vision"])
     ref = {"cluster": "west", "member": True, "namespace": "vision-west"}
     await api.have(west, builders.a_claim("remote", {"cpu": "1"}, namespace="vision", binding=None, objectRef=ref))
     status = {"clusterUID": "uid-of-west", "version": "0.1.0", "allocatable": {"cpu": "64"}}

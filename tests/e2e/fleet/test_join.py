@@ -9,7 +9,6 @@ import pytest
 import yaml
 
 from apis.garden.v1beta1.metering.meter_status import is_ready
-from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION
 from apis.meta.encoding.codec import encode
 from quotaapi.cli.join.member import LABEL
 from tests.helpers.facts import mentions
@@ -53,11 +52,11 @@ def test_a_member_cannot_lift_its_restriction_or_become_the_hub(fleet: Fleet, tm
     token.write_text(fleet.run_join("west", "--namespaces=default", "--output=kubeconfig").stdout)
     wait_allowed(hub, token, "get", "meteredclusters/west")
     uid = hub.get("namespace/kube-system")["metadata"]["uid"]
-    lie = encode({"metadata": {"annotations": None}, "status": {"clusterUID": uid}}).decode()
+    lie = encode({"spec": {"namespaces": ["*"]}, "status": {"clusterUID": uid}}).decode()
 
     hub.kubectl("patch", "meteredclusters/west", "--subresource=status", "--type=merge", "-p", lie, config=token)
 
-    assert hub.get("meteredclusters/west")["metadata"]["annotations"][NAMESPACES_ANNOTATION] == "default"
+    assert hub.get("meteredclusters/west")["spec"]["namespaces"] == ["default"]
     assert fleet.run_join("west").returncode == 0
 
 

@@ -2,7 +2,6 @@
 
 from admission.enforcement.metering import MeterState
 from apis.garden.v1beta1.metering.cluster_reports import meter_status, reports_for
-from apis.garden.v1beta1.metering.meteredcluster import NAMESPACES_ANNOTATION
 from apis.meta.values import Object
 from tests.helpers.objects.builders import a_meter, a_metered_cluster, an_entry
 
@@ -11,8 +10,7 @@ HUB_UID = "uid-of-the-hub"
 
 def a_member(namespaces: str, /, **status: object) -> Object:
     """Returns the member `west`, which has joined with this value of `--namespaces`. By default, it is ready."""
-    cluster = a_metered_cluster("west", an_entry())
-    cluster["metadata"]["annotations"] = {NAMESPACES_ANNOTATION: namespaces}
+    cluster = a_metered_cluster("west", an_entry(), namespaces=namespaces.split(","))
     cluster["status"] |= status
     return cluster
 

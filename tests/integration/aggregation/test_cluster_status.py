@@ -24,11 +24,15 @@ async def test_a_meter_only_speaks_for_its_own_cluster(server, cluster) -> None:
         return (await ask(user, "PATCH", "/north/status", {"status": {"clusterUID": uid, "meters": [an_entry()]}}))[0]
 
     cluster.may = may
-    assert (await ask("operator", "POST", "", a_metered_cluster("north")))[0] == 201
+    assert (await ask("operator", "POST", "", a_metered_cluster("north", namespaces=["maps"])))[0] == 201
 
     assert await report("south", "1") == 403
     assert [await report("north", uid) for uid in ("1", "1", "2", None)] == [200, 200, 403, 403]
     assert await report("operator", "2") == 200
+
+    lifted = {"spec": {"namespaces": ["*"]}}
+    assert (await ask("north", "PATCH", "/north", lifted))[0] == 403
+    assert (await ask("north", "PATCH", "/north/status", lifted))[1]["spec"]["namespaces"] == ["maps"]
 
     heartbeat = {"meters": ["pods", "made-up"]}
     assert (await ask("south", "PUT", "/north/heartbeat", heartbeat))[0] == 403

@@ -6,15 +6,18 @@ its own, RBAC can limit a meter to its cluster by name, and nothing that it writ
 The server derives the `Ready` condition from `status.meters` on every write. It also adds a finalizer, so that a
 deleted cluster's claims are released even if the leader changes halfway. The absence of an object never releases
 anything, because a restore can bring back the claims first.
-
-A member that is *restricted* to some namespaces must not cast doubt on the quotas and bills of others. RBAC can't list
-those namespaces, and a silent member sends no request to authorize, so `quotaapi join` copies them into an annotation.
-The annotation never refuses anything. If it is out of date, the member's claims show where else it may charge.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
+from apis.garden.v1beta1.metering.allowed_namespaces import (
+    ALLOWED_NAMESPACES,
+    UNRESTRICTED,
+    allowed_namespaces,
+    annotation_warnings,
+    namespace_errors,
+)
 from apis.garden.v1beta1.metering.member_namespaces import MEMBER_NAMESPACES
 from apis.garden.v1beta1.metering.meter import DENY, WARN
 from apis.garden.v1beta1.metering.meter_status import (
@@ -48,11 +51,6 @@ CHARGE: Final = "charge"
 CHARGE_TO: Final = f"quota.{GROUP}/charge-to"
 """The label of a member's namespace that names the hub's namespace to charge."""
 
-NAMESPACES_ANNOTATION: Final = f"quota.{GROUP}/namespaces"
-"""Marks a member, and has the namespaces that it may charge, separated by commas, or else `UNRESTRICTED`."""
-
-UNRESTRICTED: Final = "*"
-
 RETIREMENT_FINALIZER: Final = f"quota.{GROUP}/release-claims"
 
 MAX_CONTENT_BYTES: Final = 512 * 1024
@@ -68,6 +66,7 @@ _SPEC = Struct(
             enum=(DENY, WARN),
             default=DENY,
         ),
+        "namespaces": ALLOWED_NAMESPACES,
         "shootRef": Struct(
             doc="The Gardener Shoot that represents this cluster, if any. All objects in the cluster then count "
             "against the quotas of that Shoot, and nothing is metered while the Shoot is missing. Cannot be updated.",
@@ -139,9 +138,9 @@ def shoot_of_cluster(cluster: object) -> tuple[str, str] | None:
 def is_hub(cluster: object, hub_uid: str) -> bool:
     """Reports whether a MeteredCluster is the hub's, given the uid of the hub's kube-system.
 
-    A member can report that uid too, but it can't remove its annotation.
+    A member can report that uid too, but it can't remove its `spec.namespaces`.
     """
-    is_member = bool(text_at(cluster, "metadata", "annotations", NAMESPACES_ANNOTATION))
+    is_member = bool(allowed_namespaces(cluster))
     return bool(hub_uid) and not is_member and text_at(cluster, "status", "clusterUID") == hub_uid
 
 
@@ -150,10 +149,10 @@ def restriction_of(cluster: object, charged: Callable[[str], Iterable[str]]) -> 
 
     `charged` takes a cluster's name, and returns the namespaces in which it has claims.
     """
-    listed = text_at(cluster, "metadata", "annotations", NAMESPACES_ANNOTATION).replace(",", " ").split()
+    listed = allowed_namespaces(cluster)
     if not listed or UNRESTRICTED in listed or shoot_of_cluster(cluster):
         return frozenset()
-    return frozenset(listed).union(charged(text_at(cluster, "metadata", "name")))
+    return listed.union(charged(text_at(cluster, "metadata", "name")))
 
 
 def is_retiring(cluster: object) -> bool:
@@ -201,6 +200,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     if old is not None and shoot_of_cluster(new) != shoot_of_cluster(old):
         why = "cannot be updated, because the cluster's claims depend on it: delete the object and create it again"
         yield field_errors.forbidden("spec.shootRef", why)
+    yield from namespace_errors(new, old)
 
 
 def _message(cluster: Object, _header: object) -> str:
@@ -248,5 +248,6 @@ METERED_CLUSTER = Resource(
     released_finalizer=RETIREMENT_FINALIZER,
     defaults=_defaults,
     rules=bounded(_rules),
+    warnings=annotation_warnings,
     indexes={"state": _state},
 )

@@ -13,6 +13,7 @@ class RawShootReference(TypedDict):
 
 class RawMeteredClusterSpec(TypedDict, total=False):
     action: Required[str]
+    namespaces: list[str]
     shootRef: RawShootReference
 
 

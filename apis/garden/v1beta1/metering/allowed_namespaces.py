@@ -1,0 +1,79 @@
+"""The field `spec.namespaces` of a MeteredCluster, which marks a member and lists the namespaces that it may charge.
+
+A member that is *restricted* to some namespaces must not cast doubt on the quotas and bills of others. RBAC can't list
+those namespaces, and a silent member sends no request to authorize, so `quotaapi join` copies them into this field.
+The field never refuses a claim. If it is out of date, the member's claims show where else it may charge.
+
+Stores, exports and manifests in Git may have the list in a deprecated annotation instead. Three rules keep a
+restriction from getting lost between the two:
+
+* The annotation counts while the field is absent. The server never converts it, because older replicas read only the
+  annotation, and a converted copy would go stale when the manifest changes.
+* If an object has both, they must agree, so that neither is silently ignored.
+* Only an explicit `*` lifts a restriction. A client that drops the field or the annotation gets an error.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from apis.garden.v1beta1.common.fields import some_names
+from apis.group import GROUP
+from apis.meta import field_errors
+from apis.meta.field_errors import FieldError
+from apis.meta.schema.structural import ListOf, String
+from apis.meta.types.names import dns1123_label
+from apis.meta.unstructured import list_at, text_at
+from apis.meta.values import Object
+
+UNRESTRICTED: Final = "*"
+
+NAMESPACES_ANNOTATION: Final = f"quota.{GROUP}/namespaces"
+"""The same list, separated by commas. It is deprecated on a MeteredCluster, but a member's ClusterRoles have it too."""
+
+_PATH: Final = "spec.namespaces"
+
+ALLOWED_NAMESPACES: Final = ListOf(
+    doc="The hub's namespaces that a member may charge, or only `*` for all. The member's outages and reports don't "
+    "affect other namespaces. This field doesn't refuse claims, which is up to RBAC, so use `quotaapi join "
+    "--namespaces` to change both. It must be absent for the hub, and doesn't restrict a Shoot.",
+    items=String(doc="The name of a namespace, or `*`."),
+    min_items=1,
+)
+
+
+def allowed_namespaces(cluster: object) -> frozenset[str]:
+    """Returns a member's namespaces, or only `UNRESTRICTED`. The set is empty if the cluster has no such list."""
+    return frozenset(list_at(cluster, "spec", "namespaces")) or annotated_namespaces(cluster)
+
+
+def annotated_namespaces(obj: object) -> frozenset[str]:
+    """Like `allowed_namespaces`, but reads only the annotation."""
+    if not (text := text_at(obj, "metadata", "annotations", NAMESPACES_ANNOTATION)):
+        return frozenset()
+    names = text.replace(",", " ").split()
+    return frozenset(names if names and UNRESTRICTED not in names else [UNRESTRICTED])
+
+
+def namespace_errors(new: Object, old: Object | None) -> Iterator[FieldError]:
+    listed = list_at(new, "spec", "namespaces")
+    if not all(isinstance(name, str) for name in listed):
+        return  # The schema reports this.
+    if listed != [UNRESTRICTED]:
+        for index, name in enumerate(listed):
+            for why in ["must be the only item"] if name == UNRESTRICTED else dns1123_label(name):
+                yield field_errors.invalid(f"{_PATH}[{index}]", name, why)
+    annotated = annotated_namespaces(new)
+    if listed and annotated and annotated != set(listed):
+        why = f"differs from the deprecated annotation {NAMESPACES_ANNOTATION}: remove the annotation"
+        yield field_errors.invalid(_PATH, listed, why)
+    if not (listed or annotated) and (before := allowed_namespaces(old) - {UNRESTRICTED}):
+        why = f'the member is restricted to {some_names(sorted(before))}: list its namespaces, or ["*"] for all'
+        yield field_errors.required(_PATH, why)
+
+
+def annotation_warnings(new: Object, old: Object | None) -> list[str]:
+    """Warns whoever sets or changes the annotation, but not the meter that reports in the object's status."""
+    annotated = annotated_namespaces(new)
+    if not annotated or annotated == annotated_namespaces(old):
+        return []
+    return [f"the annotation {NAMESPACES_ANNOTATION} is deprecated: use {_PATH} instead"]
