@@ -21,6 +21,9 @@ from apis.meta.schema.structural import MapOf, QuantityText, String, Struct
 from apis.meta.unstructured import at, find_condition, is_terminating, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
+UNSTABLE = "This is unstable, and may change in any release."
+"""Ends the description of a kind or field that docs/reference/compatibility.md makes no promise about."""
+
 MAX_METRICS = 256
 """The maximum number of metrics in one quota or limit.
 

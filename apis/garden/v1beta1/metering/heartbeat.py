@@ -5,6 +5,7 @@
 
 from typing import Final
 
+from apis.garden.v1beta1.common.fields import UNSTABLE
 from apis.garden.v1beta1.metering.meteredcluster import MAX_METERS
 from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
@@ -43,7 +44,8 @@ _DELAY: Final = Struct(
 HEARTBEAT: Final = Schema(
     Struct(
         doc="A Heartbeat says that a replica of a cluster's meter is working. After "
-        f"{TIMEOUT_SECONDS} seconds without one, the cluster's `Ready` condition is Unknown, and bills list a gap.",
+        f"{TIMEOUT_SECONDS} seconds without one, the cluster's `Ready` condition is Unknown, and bills list a gap. "
+        f"{UNSTABLE}",
         fields={
             "meters": ListOf(
                 doc="The Meters whose objects the replica is watching. Those without an entry in the cluster's "

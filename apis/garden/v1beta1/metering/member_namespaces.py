@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from enum import StrEnum
 from typing import Final
 
-from apis.garden.v1beta1.common.fields import quota_reference
+from apis.garden.v1beta1.common.fields import UNSTABLE, quota_reference
 from apis.meta.schema.common_fields import namespace_name
 from apis.meta.schema.structural import ListOf, String, Struct
 from apis.meta.unstructured import at, find_condition
@@ -29,7 +29,7 @@ class NamespaceReason(StrEnum):
 
 MEMBER_NAMESPACES: Final = ListOf(
     doc=f"Up to {MAX_LISTED} findings about the namespaces of a member. The condition `{NAMESPACES_MATCH}` sums up "
-    "those that are mistakes.",
+    f"those that are mistakes. {UNSTABLE}",
     items=Struct(
         doc="A namespace whose quotas don't apply as the hub's namespace suggests.",
         fields={

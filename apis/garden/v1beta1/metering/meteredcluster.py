@@ -11,6 +11,7 @@ anything, because a restore can bring back the claims first.
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
+from apis.garden.v1beta1.common.fields import UNSTABLE
 from apis.garden.v1beta1.metering.allowed_namespaces import (
     ALLOWED_NAMESPACES,
     UNRESTRICTED,
@@ -96,7 +97,8 @@ _STATUS = Struct(
         ),
         "version": String(doc="The version of the meter.", max_length=63),
         "meters": ListOf(
-            doc="One entry for each Meter. The server expects heartbeats until uninstalling the meter removes them.",
+            doc="One entry for each Meter. The server expects heartbeats until uninstalling the meter removes them. "
+            f"{UNSTABLE}",
             items=ENTRY,
             semantics=ListType.MAP,
             keys=("name",),
@@ -104,7 +106,7 @@ _STATUS = Struct(
         ),
         "namespaces": MEMBER_NAMESPACES,
         "allocatable": MapOf(
-            doc="The sum of the nodes' allocatable resources. It is updated at most once a minute.",
+            doc=f"The sum of the nodes' allocatable resources. It is updated at most once a minute. {UNSTABLE}",
             values=QuantityText(
                 doc="The amount of one resource, such as `cpu`.",
                 minimum="0",
