@@ -1,7 +1,7 @@
 """The classes that kinds use to declare their fields. They are the counterpart of a CRD's structural schema.
 
 A declaration is plain data. `apis.meta.schema.schema` compiles it, and OpenAPI documents, patch behaviour and
-managedFields are also derived from it. Each field is therefore declared only once.
+managedFields are also derived from it. Static types are not: a kind that has a TypedDict repeats its fields there.
 """
 
 import re
