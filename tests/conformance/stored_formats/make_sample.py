@@ -13,7 +13,7 @@ import orjson
 
 from quotaapi.__main__ import main
 from storage.etcd.records import FORMAT
-from tests.conformance.stored_formats.story import NAMESPACES, START, tell_story
+from tests.conformance.stored_formats.story import FLAGS, NAMESPACES, START, tell_story
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.etcd.samples import DIRECTORY, dump_store, read_answers
 from tests.helpers.server.set_clock import SetClock
@@ -55,7 +55,7 @@ async def make_sample(folder: Path, directory: Path) -> None:
     clock = SetClock(directory / "clock", START)
     programs = [clock.program(), clock.program(_THREE_DAYS_IN_SECONDS)]
     with running_etcd(directory / "etcd") as etcd:
-        async with timed_installation(directory, etcd.endpoint, programs, NAMESPACES) as installation:
+        async with timed_installation(directory, etcd.endpoint, programs, NAMESPACES, FLAGS) as installation:
             await tell_story(installation, clock)
             answers = await read_answers(installation.apis[0], PATHS)
         await asyncio.to_thread(folder.mkdir)

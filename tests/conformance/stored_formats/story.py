@@ -7,7 +7,9 @@ one.
 import asyncio
 from datetime import UTC, datetime, timedelta
 
+from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE, INCREASE, PROVISIONAL, increase_annotation
 from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS
+from apis.garden.v1beta1.metering.silence import STOP_AFTER
 from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.types.quantity import nanos_of
 from quotaapi.kube.keys import Key
@@ -30,8 +32,12 @@ NAMESPACES: dict[str, dict[str, str]] = {
     "moved": {"team": "speech"},
     "garden-dev": {"cost-center": "42"},
     "ahead": {},
+    "crowded": {},
 }
 """The namespaces at the end of the story, with their labels."""
+
+_MAX_CLAIMS = 4
+FLAGS = (f"--max-claims-per-namespace={_MAX_CLAIMS}",)
 
 START = datetime(2025, 12, 15, tzinfo=UTC)
 _EARLIER_RUNS = (START, datetime(2026, 5, 15, tzinfo=UTC), datetime(2026, 10, 15, tzinfo=UTC))
@@ -60,6 +66,7 @@ async def _have_quotas(api: Api) -> None:
     parent = {"namespace": "platform", "name": "research"}
     child = _quota("vision", "shared", "Year", namespaceSelector=vision, parentRef=parent)
     child["metadata"]["annotations"] = {"note": "This is large enough to have a base. " * 30}
+    child["spec"] |= {"contact": "research@example.com", "notify": "vision@example.com"}
     once = _quota("once", "shared", "Once", namespaceSelector=vision)
     once["spec"]["budget"] |= {"metrics": {GPU: "5000"}, "whenSpent": "Evict", "gracePeriod": "2h"}
     per_namespace = _quota("per-namespace", "project", "Week", namespaceSelector=research)
@@ -106,6 +113,18 @@ async def _have_member(api: Api) -> None:
     assert answer.status == 200, answer
 
 
+async def _have_pod_in_member(api: Api) -> None:
+    """Creates the claim of a running pod in `west`, which stops spending when that cluster falls silent."""
+    name = claim_name("west", ApiResource("", "v1", "pods"), Key("vision-west", "night"))
+    ref = {"cluster": "west", "member": True, "resource": "pods", "namespace": "vision-west", "name": "night"}
+    amounts = {"requests.cpu": "1", "cost": "60m"}
+    claim = builders.a_claim(name, amounts, namespace="vision", binding=None, objectRef=ref)
+    claim["metadata"]["finalizers"] = builders.a_metered_claim()["metadata"]["finalizers"]
+    await api.have(claim)
+    status = {"observed": amounts, "running": amounts}
+    assert (await api.patch("QuotaClaim", "vision", f"{name}/status", {"status": status})).status == 200
+
+
 async def _send_heartbeats(api: Api, *clusters: str, **fields: object) -> None:
     """Sends heartbeats for clusters with the reason `NotWatching`, which the leader never replaces."""
     for cluster in clusters:
@@ -135,7 +154,12 @@ async def _have_metered_claims(api: Api) -> None:
         claim["spec"]["objectRef"] |= {"workload": "Deployment/web", "labels": {"app": "web"}}
         if pod == "reserved":
             request = AdmittedRequest("5f0c", Version(pod, "4711"), {"requests.cpu": nanos_of("500m")})
-            claim["metadata"]["annotations"] = {RESERVATIONS: reservations_annotation((request,))}
+            claim["metadata"]["annotations"] = {
+                RESERVATIONS: reservations_annotation((request,)),
+                INCREASE: increase_annotation("5f0c", amounts),
+                FOR_SERVICE: "5f0c",
+                PROVISIONAL: "5f0c",
+            }
         await api.have(claim)
     status = {
         "observed": amounts,
@@ -179,6 +203,9 @@ async def _have_refusals(api: Api) -> None:
     assert (await api.create(_gpu_claim("vision", 99, "too-large"))).status == 403
     for number in range(MAX_WORKLOAD_ROWS + 1):
         assert (await api.create(_gpu_claim("speech", 99, f"job-{number}"))).status == 403
+    for number in range(_MAX_CLAIMS + 1):
+        answer = await api.create(_gpu_claim("crowded", 1, f"job-{number}"))
+        assert answer.status == (201 if number < _MAX_CLAIMS else 403), answer
 
 
 async def _wait_for_controllers(etcd_url: str) -> None:
@@ -214,6 +241,7 @@ async def tell_story(installation: TimedInstallation, clock: SetClock) -> None:
     await api.have(_gpu_claim("vision", 4), *(_gpu_claim(name, 1) for name in short_lived))
     await _have_requests(api)
     await _have_member(api)
+    await _have_pod_in_member(api)
 
     # This gives November two sets of owners, so a Correction for that month is divided into shares.
     await move_to(NOW - timedelta(days=2))
@@ -229,6 +257,9 @@ async def tell_story(installation: TimedInstallation, clock: SetClock) -> None:
     await _have_refusals(api)
     await _send_heartbeats(api, "east", "west", "shoot", "retired")
     assert (await api.request("DELETE", "meteredclusters/retired")).status == 200
+
+    # The clusters are silent for a day, so the leader stops the member's pod.
+    await move_to(NOW - timedelta(days=1) + STOP_AFTER)
 
     await move_to(NOW - timedelta(seconds=30))
     await _send_heartbeats(api, "east", "west", "shoot")

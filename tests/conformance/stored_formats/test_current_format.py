@@ -29,7 +29,9 @@ from admission.shoots.prices import charges
 from apis.garden import storage_keys
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.metering.claim_increase import PROVISIONAL
 from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS
+from apis.garden.v1beta1.metering.silence import stops_in_silence
 from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quota_fields import Scope
@@ -39,6 +41,7 @@ from apis.meta.storage.record import HEADER_FIELDS, Record
 from apis.meta.unstructured import text_at
 from quotaapi.cli.transfer.export_file import ExportWriter
 from quotaapi.cli.transfer.stores import is_exported
+from quotaapi.controllers.metering.backdating import SERVED
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.claims import claim_format
@@ -85,6 +88,20 @@ def test_the_sample_has_every_field_of_heartbeats_and_gaps() -> None:
     for values in (heartbeats, gaps):
         for field in values[0]._fields:
             assert any(getattr(value, field) for value in values), field
+
+
+def test_the_sample_has_the_traces_of_a_silent_cluster() -> None:
+    claims = [record.object() for record in under(resource_prefix("quotaclaims"))]
+    (stopped,) = filter(stops_in_silence, claims)
+
+    assert stopped["status"]["observed"]
+    assert stopped["status"]["running"] == {}
+    assert f"/registry/{SERVED}" in (key for key, _ in stored_pairs(SAMPLE))
+
+
+@pytest.mark.parametrize("text", ['"notify":', '"namespaces":["speech","vision"]', '"lineage":[]', PROVISIONAL])
+def test_the_sample_has_the_rare_parts_of_bodies(text: str) -> None:
+    assert any(text.encode() in record.body for record in RECORDS.values())
 
 
 def test_values_and_the_export_are_encoded_as_in_the_sample() -> None:

@@ -8,9 +8,11 @@ from pathlib import Path
 import orjson
 import pytest
 
+from apis.garden.v1beta1.metering.meteredcluster import restriction_of
 from quotaapi.__main__ import main
+from quotaapi.kube.api_client import MERGE_PATCH
 from tests.conformance.stored_formats.story import GPU, NAMESPACES
-from tests.helpers.clients.api import Object
+from tests.helpers.clients.api import Api, Object
 from tests.helpers.etcd.inspection import assert_exact, current_revision, running_etcd
 from tests.helpers.etcd.samples import BEFORE_METERED_CLUSTERS, NOW, fill_store, read_answers, sample_folders
 from tests.helpers.objects.builders import a_claim, an_object
@@ -44,6 +46,14 @@ def differences(old: object, new: object, path: str = "") -> Iterator[str]:
         yield f"{path}: {old!r} is now {new!r}"
 
 
+async def assert_member_stays_restricted(api: Api) -> None:
+    west = (await api.request("GET", "meteredclusters/west")).body
+    assert restriction_of(west, lambda _name: ()) == {"speech", "vision"}
+    forgetful = {"metadata": {"annotations": None}, "spec": {"namespaces": None}}
+    answer = await api.request("PATCH", "meteredclusters/west", forgetful, headers={"Content-Type": MERGE_PATCH})
+    assert [cause["field"] for cause in answer.body["details"]["causes"]] == ["spec.namespaces"]
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize("file", FILES, ids=lambda file: f"{file.parent.name}-{file.stem}")
 async def test_a_sample_gives_the_same_answers_and_can_be_changed(file: Path, tmp_path: Path) -> None:
@@ -67,6 +77,8 @@ async def test_a_sample_gives_the_same_answers_and_can_be_changed(file: Path, tm
             await until(has_no_clusters_in_meters)
             changed = list(differences(expected, await read_answers(api, expected)))
             assert not changed, "\n".join(changed)
+            if file.parent != BEFORE_METERED_CLUSTERS:
+                await assert_member_stays_restricted(api)
 
             # A quota's refusals are found through an index, but a namespace's are not.
             by_quota = "refusals?quota=platform/research"

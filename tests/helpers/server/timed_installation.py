@@ -46,11 +46,12 @@ async def timed_installation(
     etcd_url: str,
     programs: Sequence[Sequence[str]],
     namespaces: Mapping[str, Mapping[str, str]] | None = None,
+    arguments: Sequence[str] = (),
 ) -> AsyncIterator[TimedInstallation]:
     """Runs one server for each of the `programs`, which come from `SetClock.program`.
 
     `namespaces` maps the names of the initial namespaces to their labels. Their UIDs are the same in every
-    run.
+    run. `arguments` are further flags for the servers.
     """
     authorities = Authorities(directory)
     administrator = authorities.users.client("ada", "system:masters")
@@ -69,7 +70,7 @@ async def timed_installation(
                 authorities=authorities,
                 kubeconfig=kubeconfig(directory, cluster, authorities.kube),
                 etcd_servers=etcd_url,
-                arguments=("--etcd-compaction-interval", "24h"),
+                arguments=("--etcd-compaction-interval", "24h", *arguments),
                 program=program,
             )
             servers.append(stack.enter_context(server))
