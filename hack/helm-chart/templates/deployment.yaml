@@ -62,13 +62,14 @@ spec:
         ports:
         - name: https
           containerPort: {{ .Values.securePort }}
+        # Five minutes, because a pod gets little CPU while everything on its node starts at once.
         startupProbe:
           httpGet:
             path: /livez
             port: https
             scheme: HTTPS
           periodSeconds: 2
-          failureThreshold: 30
+          failureThreshold: 150
         livenessProbe:
           httpGet:
             path: /livez
