@@ -26,6 +26,8 @@ BILLS: Sequence[tuple[str, dict[str, str]]] = (
     # The widest bills come first, so that their sums are there for the other readers to get by mistake.
     ("", {}),
     (JANUARY, {}),
+    # This period ends on the day of the first event. So at midnight its sums change, although its days don't.
+    ("from=2026-01-01&to=2026-02-01", {}),
     (YEAR, {}),
     (f"{YEAR}&metrics=cpu", {}),
     (f"{YEAR}&groupBy=quota", {}),
