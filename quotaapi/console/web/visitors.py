@@ -37,7 +37,7 @@ class Visitor:
 
 
 def cookie(request: web.Request, name: str) -> str:
-    """Returns the value of one of the web UI's own cookies, or an empty string.
+    """Returns the value of a cookie that contains no spaces or escapes, or an empty string.
 
     `request.cookies` would parse all cookies, and anyone can send enough of them to make that take 200 ms.
     """
@@ -121,5 +121,5 @@ class ProxyLogin(Login):
                 text="The proxy did not send a bearer token.", headers={"WWW-Authenticate": "Bearer"}
             )
         # oauth2-proxy passes on its session cookie, with a suffix if it had to be split.
-        has_session = any(name.startswith("_oauth2_proxy") for name in request.cookies)
+        has_session = cookie(request, "_oauth2_proxy") or cookie(request, "_oauth2_proxy_0")
         return Visitor(token, self.client.with_token(token), sign_out_link="/oauth2/sign_out" if has_session else "")
