@@ -42,6 +42,8 @@ from quotaapi.console.text.names import quota_name_of
 _SCARCEST_FIRST: Final = (*ACCELERATORS, "gpu", "requests.cpu", "cpu", "requests.memory", "memory")
 _HOUR: Final = timedelta(hours=1)
 _DAY: Final = timedelta(days=1)
+_MAX_SEPARATE_BILLS: Final = 10
+"""In a large company, the bills of this many teams are still much cheaper to read than the whole bill."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,12 +148,21 @@ async def _averages(asker: Asker, bill: Bill, quotas: Iterable[UsageRow], metric
     for day, names in by_first_day.items():
         before = Counter[str]()
         if day > days.first:
-            # Usually only one quota was created on a day, and its own bill is much cheaper to read.
-            scope = replace(bill, quota=names[0]) if len(names) == 1 and not bill.quota else bill
-            before = _spent(await _part_of(asker, scope, DayRange(days.first, day - _DAY)), metric)
+            before = await _spent_by(asker, bill, names, DayRange(days.first, day - _DAY), metric)
         hours = (end - _midnight(day)) / _HOUR
         averages |= {name: round((spent[name] - before[name]) / hours) for name in names}
     return averages
+
+
+async def _spent_by(asker: Asker, bill: Bill, quotas: Sequence[str], days: DayRange, metric: str) -> Counter[str]:
+    """Returns how much some of a bill's quotas spent on some of its days, in nano-hours."""
+    # Permission to read a quota's bill doesn't include the separate bills of its children.
+    if bill.quota or len(quotas) > _MAX_SEPARATE_BILLS:
+        return _spent(await _part_of(asker, bill, days), metric)
+    spent = Counter[str]()
+    for name in quotas:
+        spent[name] = _spent(await _part_of(asker, replace(bill, quota=name), days), metric)[name]
+    return spent
 
 
 async def _first_days(asker: Asker, bill: Bill, quotas: Iterable[UsageRow], days: DayRange) -> dict[str, date]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 import pytest
+from yarl import URL
 
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_request, an_object
@@ -52,6 +53,15 @@ def unused_gpus(site: Installation, period: str = "month=2090-11") -> dict[str, 
 def test_an_average_leaves_out_what_ran_before_the_quota_was_created(site) -> None:
     assert unused_gpus(site)["research/vision"] == ("8", "16", "8")
     assert unused_gpus(site, "from=2090-11-01&to=2090-11-01")["research/vision"] == (None, None, None)
+
+
+def test_a_few_new_quotas_do_not_need_another_bill_of_the_whole_company(site, monkeypatch) -> None:
+    monkeypatch.setattr(site.cluster, "forwarded", [])
+
+    unused_gpus(site)
+
+    first_day = [url for url in map(URL, site.cluster.forwarded) if url.query.get("to") == "2090-11-01"]
+    assert {url.query.get("quota") for url in first_day} == {"company/research", "research/speech", "research/vision"}
 
 
 def test_a_grant_that_expires_is_not_unused_quota(site) -> None:
