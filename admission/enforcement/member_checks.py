@@ -50,4 +50,4 @@ def member_namespaces(
 
 
 def _see(clusters: set[str]) -> str:
-    return f"run `kubectl describe meteredcluster {min(clusters)}` for details"
+    return f"an administrator can run `kubectl describe meteredcluster {min(clusters)}` for details"

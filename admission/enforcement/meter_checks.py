@@ -1,4 +1,7 @@
-"""Finds the reasons why a Meter doesn't refuse API requests, either anywhere or in some of a quota's namespaces."""
+"""Finds the reasons why a Meter doesn't refuse API requests, either anywhere or in some of a quota's namespaces.
+
+Teams see these messages too, but may not read Meters. So each command says that it is for an administrator.
+"""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from datetime import datetime
@@ -19,7 +22,7 @@ from apis.meta.values import Object
 METERED: Final = "Metered"
 """The reason of an `Enforced` condition that is True because Meters refuse what exceeds the quota."""
 
-_SEE_CLUSTERS: Final = "run `kubectl get meteredclusters -o wide` for details"
+_SEE_CLUSTERS: Final = "an administrator can run `kubectl get meteredclusters -o wide` for details"
 
 
 def meter_problems(quota: Object, meter: MeterState, metering: Metering) -> Iterator[Verdict]:
@@ -31,7 +34,7 @@ def meter_problems(quota: Object, meter: MeterState, metering: Metering) -> Iter
         undo = f"kubectl annotate validatingwebhookconfiguration quotaapi-meter {EMERGENCY_ANNOTATION}-"
         message = (
             f"the emergency switch is on in {named_clusters(switched_off)}, so the Meter {meter.name} is not enforced "
-            f"there: to turn it off, run `{undo}`"
+            f"there: to turn it off, an administrator can run `{undo}`"
         )
         yield Verdict("False", EMERGENCY_SWITCH, message)
         return
@@ -64,16 +67,20 @@ def _weak_actions(meter: MeterState, clusters: Set[str]) -> Iterator[Verdict]:
         yield Verdict(
             "False",
             "OnlyObserves" if meter.spec["action"] == OBSERVE else METER_ONLY_WARNS,
-            f"{subject} only {does}: to enforce the quota, run `{patch}`",
+            f"{subject} only {does}: to enforce the quota, an administrator can run `{patch}`",
         )
     elif observing := meter.observing & clusters:
         message = (
-            f"{subject} is only observed in {named_clusters(observing)}: run `quotaapi meter` there without --observe"
+            f"{subject} is only observed in {named_clusters(observing)}: "
+            "an administrator can run `quotaapi meter` there without --observe"
         )
         yield Verdict("False", "OnlyObserves", message)
     elif warning := meter.warning & clusters:
         patch = _deny_command("meteredcluster", " ".join(sorted(warning)[:MAX_NAMED]))
-        message = f"all Meters only warn in {named_clusters(warning)}: to enforce the quota, run `{patch}`"
+        message = (
+            f"all Meters only warn in {named_clusters(warning)}: "
+            f"to enforce the quota, an administrator can run `{patch}`"
+        )
         yield Verdict("False", METER_ONLY_WARNS, message)
     elif meter.spec["failurePolicy"] == IGNORE:
         yield Verdict("True", "FailsOpen", f"{subject} admits all API requests during an outage")
@@ -90,7 +97,7 @@ def _unreadiness(meter: MeterState, clusters: Set[str], now: datetime) -> Iterat
 
 
 def _see_meter(meter: MeterState) -> str:
-    return f"run `kubectl describe meter {meter.name}` for details"
+    return f"an administrator can run `kubectl describe meter {meter.name}` for details"
 
 
 def _deny_command(kind: str, names: str) -> str:
@@ -110,10 +117,7 @@ def uncounted_objects(
     visible = sorted(name for name in namespaces if name in meter.uncounted)
     if visible or selected:
         where = some_names(visible) if visible else "one of the quota's namespaces"
-        message = (
-            f"the Meter {meter.name} has not counted some objects in {where}: "
-            f"run `kubectl describe meter {meter.name}` for details"
-        )
+        message = f"the Meter {meter.name} has not counted some objects in {where}: {_see_meter(meter)}"
         yield Verdict("False", "ObjectsNotCounted", message)
 
 
@@ -138,7 +142,7 @@ def unselected_namespaces(meter: MeterState, namespaces: Mapping[str, Object] | 
         if not selector.get("matchExpressions") and NAME_LABEL not in dict_at(selector, "matchLabels"):
             words = " ".join((*left_out[:MAX_NAMED], *labels))
             command = f"kubectl label --overwrite namespace {words}"
-        message = f"the Meter {meter.name} does not select {some_names(left_out)}: run `{command}`"
+        message = f"the Meter {meter.name} does not select {some_names(left_out)}: an administrator can run `{command}`"
         yield Verdict("False", "NamespacesNotMetered", message)
 
 
@@ -166,7 +170,7 @@ def ignored_namespaces(
     if selected := sorted(name for name in excluded if name in namespaces):
         message = (
             f"the meter excludes {some_names(selected)} in at least one cluster, so the quota is "
-            "not enforced there: if no cluster needs the quota in these namespaces, run "
+            "not enforced there: if no cluster needs the quota in these namespaces, an administrator can run "
             f"`{_exclusion(quota, selected[:MAX_NAMED])}`"
         )
         yield Verdict("False", "NamespacesNotMetered", message)

@@ -55,8 +55,8 @@ async def warnings(sources: ReportSources, request: ReportRequest, group_by: str
     ]
     metering = await sources.metered.metering(cached=True)
     return found + [
-        f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so usage and "
-        f"spending from then on may be wrong: run `kubectl describe meter {meter.name}` for details"
+        f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so usage and spending "
+        f"from then on may be wrong: an administrator can run `kubectl describe meter {meter.name}` for details"
         for meter in metering.meters.values()
         if (since := _unready_since(meter, metering, request.scope)) is not None
         and since + UNREADY_GRACE_PERIOD <= request.now

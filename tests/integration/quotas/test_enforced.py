@@ -151,7 +151,7 @@ async def test_a_meter_may_be_unready_for_two_minutes_and_in_shoots_for_ever(api
     clock.set(clock.now + timedelta(seconds=119))
     await becomes(api, "True", "Metered")
     clock.set(clock.now + timedelta(seconds=1))
-    assert "kubectl describe meter pods" in await becomes(api, "False", "MeterNotReady")
+    assert "administrator can run `kubectl describe meter pods`" in await becomes(api, "False", "MeterNotReady")
     await report(api, clock, "True")
     await becomes(api, "True", "Metered")
 
