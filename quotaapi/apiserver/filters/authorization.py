@@ -66,6 +66,7 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
             _annotate(exchange.audit.annotations, decision)
         if not decision.allowed:
             raise _refusal(exchange.user.name, info, decision, resources)
+        # Searching the body only saves an access review. If it misses a status, that status is dropped.
         if exchange.item and info.verb == "create" and b'"status"' in exchange.item.body:
             of_status = replace(info, verb="update", subresource="status")
             is_master = MASTERS in exchange.user.groups

@@ -16,7 +16,7 @@ from apis.meta.api_group import Subresource
 from apis.meta.resource import Resource
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.storage.transaction import Unavailable
-from apis.meta.user import ANONYMOUS, UserInfo
+from apis.meta.user import UserInfo
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
@@ -77,7 +77,7 @@ class ReportRest(ComputedRest):
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
 
-    async def of_quota(self, namespace: str, name: str, query_string: str, user: UserInfo = ANONYMOUS) -> Page:
+    async def of_quota(self, namespace: str, name: str, query_string: str, user: UserInfo) -> Page:
         """Returns the report for a quota and its descendants. Raises StatusError."""
         given = parse(query_string)
         refuse_unknown(given, self.subresource.query)

@@ -14,6 +14,7 @@ from admission.quota.write_rules.namespace_change import NamespaceChange
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.transaction import Put, Transaction
+from apis.meta.user import ANONYMOUS
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
@@ -103,7 +104,7 @@ class World:
         rest = reports(self.registry.sources)[plural]
         if quota:
             namespace, name = quota.split("/")
-            return await rest.of_quota(namespace, name, parameters)
+            return await rest.of_quota(namespace, name, parameters, ANONYMOUS)
         return await rest.list(within, list_query(rest.resource, parameters))
 
     async def pages(self, plural: str, parameters: str = "", **scope: str) -> list[Object]:

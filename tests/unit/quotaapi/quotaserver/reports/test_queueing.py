@@ -69,7 +69,8 @@ async def test_waiting_reports_do_not_use_up_a_tenants_reads() -> None:
             pass
         ticket.release()
 
-    async with asyncio.TaskGroup() as tasks, queue.seat(FINANCE):
+    # If waiting reports kept their reads, the later ones would never be admitted.
+    async with asyncio.timeout(60), asyncio.TaskGroup() as tasks, queue.seat(FINANCE):
         for _ in range(2 * tenants.limits.reads.seats):
             tasks.create_task(report())
             await admitted.acquire()
