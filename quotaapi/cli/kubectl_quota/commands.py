@@ -18,7 +18,7 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi import __version__
 from quotaapi.cli.connection_flags import kubeconfig_of, overrides_of
-from quotaapi.console.client.calls import GROUP_PATH, ConsoleError
+from quotaapi.console.client.calls import GROUP_PATH, ConsoleError, if_allowed
 from quotaapi.console.client.error_messages import faults
 from quotaapi.console.client.hub import refuse_member
 from quotaapi.console.model.limits import applied_limits
@@ -31,7 +31,7 @@ from quotaapi.console.plugin.quota_requests.request_view import currency_for, ou
 from quotaapi.console.plugin.quotas import overview
 from quotaapi.console.plugin.quotas.overview import elsewhere, no_access, place
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_each_limit
-from quotaapi.console.plugin.scope import choice_words, chosen_quotas
+from quotaapi.console.plugin.scope import choice_words, chosen_quotas, namespace_filter
 from quotaapi.console.plugin.session import Session, connect
 from quotaapi.console.readers.bills import BillQuery
 from quotaapi.console.text.display import time_words
@@ -131,7 +131,9 @@ async def _extend(session: Session, options: Options) -> int:
 
 
 async def _refusals(session: Session, options: Options) -> int:
-    found = await refusals.read(session, options.quota, options.days)
+    found = await if_allowed(refusals.read(session, options.quota, options.days))
+    if found is None:
+        raise no_access("the refusals", session, options.quota)
     if _printed(options, [refusal.body for refusal in found]):
         return 0
     if found:
@@ -172,6 +174,8 @@ async def _unused(session: Session, options: Options, period: DayRange) -> int:
 
     if options.by not in (BY_NAMESPACE, BY_QUOTA) or options.output not in (None, "", "csv"):
         raise ConsoleError("--unused lists quotas as a table, or with -o csv. Leave out --by and other formats.")
+    if namespace_filter(session, options.quota):
+        raise ConsoleError("--unused compares whole quotas with their limits. Leave out -n or --quota.")
     bills = await report.read_report(session, BillQuery(group_by=BY_QUOTA), period, options.quota)
     rows = await unused_rows(session, bills, options.unused)
     if options.output:
@@ -270,7 +274,7 @@ async def _request(session: Session, options: Options) -> int:
 
 async def _requests(session: Session, options: Options) -> int:
     quotas = await chosen_quotas(session, options.quota)
-    found = await requests.read_requests(session, quotas, here=not options.quota)
+    found = await requests.read_requests(session, quotas, options.quota)
     if found is None:
         raise no_access("quota requests", session)
     if not _printed(options, found):
@@ -332,7 +336,8 @@ def _terms(options: Options) -> requests.Terms:
 
 def _found_nothing(what: str, session: Session, options: Options) -> None:
     if options.quota:
-        note(f"{what} under {choice_words(options.quota)}.")
+        where = f" in {place(session)}" if namespace_filter(session, options.quota) else ""
+        note(f"{what}{where} under {choice_words(options.quota)}.")
     elif session.namespace:
         note(f"{what} in {place(session)}. {elsewhere(session)}")
     else:

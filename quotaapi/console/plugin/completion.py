@@ -31,7 +31,7 @@ async def names(session: Session, metavar: str) -> list[str]:
     if metavar == "REQUEST":
         from quotaapi.console.plugin.quota_requests.requests import read_requests  # Slow to import, and rarely needed.
 
-        return _spellings(await read_requests(session, quotas, here=True) or (), session.namespace)
+        return _spellings(await read_requests(session, quotas) or (), session.namespace)
     applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
     if metavar == "NAMESPACE/NAME":
         return [*map(full_name, quotas or ()), *("/".join(quota_of(quota)) for quota in applied)]

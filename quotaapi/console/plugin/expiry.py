@@ -66,7 +66,7 @@ async def read_endings(session: Session, only: Choice, before: datetime) -> list
     if not only and not any(report.quota or not report.namespace for report in reports):
         warn_of_unread(quotas or (), ())
     objects = once_each(of_usage_row(row) for report in reports for row in report.rows)
-    return endings(objects, await read_requests(session, quotas, here=not only) or (), before)
+    return endings(objects, await read_requests(session, quotas, only) or (), before)
 
 
 def endings(objects: Iterable[ChargedObject], requests: Iterable[RawQuotaRequest], before: datetime) -> list[Ending]:

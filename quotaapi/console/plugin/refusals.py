@@ -10,6 +10,7 @@ from apis.meta.table import age
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.output.view import GAP, Row, View, note
+from quotaapi.console.plugin.scope import namespace_filter
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.quota_reader import QuotaKey
 from quotaapi.console.readers.refusals import OTHER_WORKLOADS, Refusal, RefusalQuery, read_refusals
@@ -29,7 +30,8 @@ async def read(session: Session, only: QuotaKey | None, days: int | None) -> lis
     cover, including today, or None for the server's default.
     """
     period = None if days is None else _last_days(session.clock().date(), days)
-    found = await read_refusals(session, RefusalQuery(period, only, "" if only else session.namespace))
+    query = RefusalQuery(period, only, namespace_filter(session, only) if only else session.namespace)
+    found = await read_refusals(session, query)
     if found.partial_note:
         note(found.partial_note)
     return found.rows

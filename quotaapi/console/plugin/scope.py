@@ -33,6 +33,11 @@ def choice_words(only: QuotaKey | LabelSelector) -> str:
     return "/".join(only) if isinstance(only, tuple) else f"a quota with the labels {only}"
 
 
+def namespace_filter(session: Session, only: Choice) -> str:
+    """Returns the namespace to which `-n` narrows `--quota`, or an empty string unless the user gave both."""
+    return session.namespace if session.is_explicit and isinstance(only, tuple) else ""
+
+
 async def chosen_quotas(session: Session, only: Choice = None) -> list[RawQuota] | None:
     """Returns the Quotas that `only` selects or, by default, all Quotas in the session's namespace.
 
@@ -68,6 +73,7 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
     if the user may not read any bill. A quota can be selected by name even if it has been deleted.
     """
     if only is not None:
+        query = replace(query, namespace=namespace_filter(session, only))
         return [await read_bill(session, replace(query, quota=key)) for key in await _topmost(session, only)]
     if session.everywhere and (whole := await if_allowed(read_bill(session, query))):
         return [whole]
@@ -82,9 +88,10 @@ async def chosen_usages(session: Session, only: Choice, query: UsageQuery) -> li
     only a part, a note says which.
     """
     if only is not None:
+        query = replace(query, namespace=namespace_filter(session, only))
         reports = [await read_usage(session, replace(query, quota=key)) for key in await _topmost(session, only)]
         for report in reports:
-            if text := partial_note(scope_words(report.quota, ""), [report.coverage]):
+            if text := partial_note(scope_words(report.quota, query.namespace), [report.coverage]):
                 note(text)
         return reports
     own = await if_allowed(read_usage(session, replace(query, namespace=session.namespace)))

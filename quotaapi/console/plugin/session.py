@@ -23,13 +23,17 @@ Items = list[Object]
 class Session:
     """The plugin's connection to the API. It implements `quota_reader.Asker`.
 
-    A session works in one namespace. If `namespace` is empty, it covers all namespaces.
+    A session works in one namespace. If `namespace` is empty, it covers all namespaces. `is_explicit` is true if
+    the user chose the namespace with a flag, and false if it comes from their kubeconfig.
     """
 
-    def __init__(self, client: KubeClient, namespace: str, clock: Clock = utc_now) -> None:
+    def __init__(
+        self, client: KubeClient, namespace: str, clock: Clock = utc_now, *, is_explicit: bool = False
+    ) -> None:
         self.client = client
         self.namespace = namespace
         self.clock = clock
+        self.is_explicit = is_explicit
 
     @property
     def visitor(self) -> "Session":
@@ -134,6 +138,7 @@ async def connect(
     """
     client = await KubeClient.connect(kubeconfig, time.monotonic, overrides=overrides)
     try:
-        yield Session(client, client.namespace if namespace is None else namespace, clock)
+        chosen = client.namespace if namespace is None else namespace
+        yield Session(client, chosen, clock, is_explicit=namespace is not None)
     finally:
         await client.close()

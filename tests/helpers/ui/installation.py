@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 from typing import Any
 
 import aiohttp
@@ -13,6 +14,7 @@ import requests
 from aiohttp import web
 
 from apis.group import GROUP
+from apis.meta.encoding import codec
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from quotaapi.cli.register.roles import roles
 from tests.helpers.clients.api import have
@@ -140,11 +142,18 @@ class Installation:
         ca = str(server.authorities.serving.path)
         return fetch(method, url, ADMIN, json=body, headers=headers, verify=ca)
 
-    def plugin(self, token: str, *arguments: str) -> int:
-        """Runs `kubectl quota` in this process, and returns its exit code."""
+    def plugin(self, token: str, *arguments: str, home: str = "default") -> int:
+        """Runs `kubectl quota` in this process, with `home` as its context's namespace. Returns its exit code."""
         authority = self.cluster.server.authorities.kube.path
         server = (f"--server={self.cluster.url}", f"--certificate-authority={authority}")
-        return kubectl_quota([*arguments, "--kubeconfig=/dev/null", f"--token={token}", *server])
+        config = {
+            "clusters": [{"name": "site", "cluster": {"server": self.cluster.url}}],
+            "contexts": [{"name": "site", "context": {"cluster": "site", "namespace": home}}],
+            "current-context": "site",
+        }
+        with NamedTemporaryFile(buffering=0) as file:
+            file.write(codec.encode(config))
+            return kubectl_quota([*arguments, f"--kubeconfig={file.name}", f"--token={token}", *server])
 
     def have(self, *objects: Object) -> None:
         """Create objects, with their namespaces and secrets."""

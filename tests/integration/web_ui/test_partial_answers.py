@@ -5,9 +5,10 @@ from collections.abc import Iterator
 import pytest
 
 from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_request
 from tests.helpers.ui.installation import ADMIN, Installation, fetch
 from tests.helpers.ui.reader import Reader
-from tests.helpers.ui.team_setup import DEPARTMENT_ADMIN, LEAD, MEMBER, company
+from tests.helpers.ui.team_setup import DEPARTMENT_ADMIN, GPU, LEAD, MEMBER, company
 
 pytestmark = pytest.mark.integration
 
@@ -107,11 +108,11 @@ def test_a_link_to_the_teams_bill_needs_no_choice_of_a_namespace(site) -> None:
     "command", ["top --by=label:team", "report --month=2090-11 --by=label:team", "report --month=2090-11 -o csv"]
 )
 def test_a_command_prints_the_whole_total_or_names_the_part(site, capsys, user: str, scope: str, command: str) -> None:
-    arguments = f"{command} {scope} -n {HOMES[user]}".split()
-    assert site.plugin(ADMIN, *arguments) == 0
+    arguments = f"{command} {scope}".split()
+    assert site.plugin(ADMIN, *arguments, home=HOMES[user]) == 0
     whole = capsys.readouterr()
 
-    code = site.plugin(user, *arguments)
+    code = site.plugin(user, *arguments, home=HOMES[user])
 
     printed = capsys.readouterr()
     assert code == (1 if scope == "-A" else 0), printed.err
@@ -120,6 +121,38 @@ def test_a_command_prints_the_whole_total_or_names_the_part(site, capsys, user: 
 
 @pytest.mark.parametrize(("user", "scope"), [(MEMBER, ["--quota=research/vision"]), (DEPARTMENT_ADMIN, [])])
 def test_a_partial_list_of_refusals_says_so(site, capsys, user: str, scope: list[str]) -> None:
-    assert site.plugin(user, "refusals", "-n", HOMES[user], *scope) == 0
+    assert site.plugin(user, "refusals", *scope, home=HOMES[user]) == 0
 
     assert mentions(capsys.readouterr().err, "only", COVERED[user])
+
+
+@pytest.mark.parametrize("user", [MEMBER, LEAD, DEPARTMENT_ADMIN, ADMIN])
+@pytest.mark.parametrize("command", ["report --month=2090-11", "top --by=namespace"])
+def test_a_namespace_narrows_a_quota_whatever_the_user_may_read(site, capsys, user: str, command: str) -> None:
+    assert site.plugin(user, *command.split(), "--quota=research/vision", "-n", "vision-dev", home="vision-prod") == 0
+
+    printed = capsys.readouterr()
+    assert "vision-dev" in printed.out
+    assert "vision-prod" not in printed.out
+    assert "only" not in printed.err
+
+
+def test_a_namespace_narrows_the_requests_for_a_quota(site, capsys) -> None:
+    for namespace in ("vision-dev", "vision-prod"):
+        request = a_request(namespace=namespace, metrics={GPU: "1"})
+        request["spec"]["quotaRef"] = {"namespace": "research", "name": "vision"}
+        site.have(request)
+
+    assert site.plugin(ADMIN, "requests", "--quota=research/vision", "-n", "vision-dev") == 0
+
+    printed = capsys.readouterr().out
+    assert "vision-dev" in printed
+    assert "vision-prod" not in printed
+
+
+@pytest.mark.parametrize("scope", ["-A", "--namespace=shop", "--quota=research/vision"])
+@pytest.mark.parametrize("command", ["refusals", "report", "top"])
+def test_a_member_who_asks_for_too_much_is_told_to_choose_a_namespace(site, capsys, command: str, scope: str) -> None:
+    assert site.plugin(MEMBER, command, scope) == 1
+
+    assert "-n NAMESPACE" in capsys.readouterr().err

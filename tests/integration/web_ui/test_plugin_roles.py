@@ -76,7 +76,7 @@ def test_refusals_are_read_with_any_right_that_covers_them(site: Installation, q
     assert mentions(quota(f"view@{team}", f"-n {team}")[1], "Refused", "QuotaClaim/large")
     assert "Refused" not in quota(ADMIN, f"-n {team}-lab")[1]
     for home in (team, f"{team}-lab"):
-        assert row in quota(f"view@{home}", f"refusals -n {home} --quota {team}-lab/share")[1]
+        assert row in quota(f"view@{home}", f"refusals -n {team} --quota {team}-lab/share")[1]
     assert quota("view@other", f"refusals -n {team}")[0] == 1
 
 
@@ -93,9 +93,9 @@ def test_the_report_uses_the_right_that_a_user_has(
     site, capsys, team: str, home: str, arguments: str, is_partial: bool
 ) -> None:
     home = home.format(team=team)
-    line = f"report -n {home} -o json {arguments.format(team=team)}"
+    line = f"report -o json {arguments.format(team=team)}"
 
-    assert site.plugin(site.user(f"view@{home}"), *line.split()) == 0
+    assert site.plugin(site.user(f"view@{home}"), *line.split(), home=home) == 0
 
     printed = capsys.readouterr()
     bill = codec.decode_json(printed.out.encode()).value

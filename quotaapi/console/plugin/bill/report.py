@@ -17,12 +17,13 @@ from quotaapi.console.model.bill_values import Bill, BillRow
 from quotaapi.console.model.line_items import quantity_decimals
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.output.view import Row, View, note
-from quotaapi.console.plugin.quotas.overview import place
-from quotaapi.console.plugin.scope import Choice, chosen_bills
+from quotaapi.console.plugin.quotas.overview import no_access, place
+from quotaapi.console.plugin.scope import Choice, chosen_bills, namespace_filter
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.ranking import TOTAL
 from quotaapi.console.readers.bills import BillQuery, later_pages, read_bill, read_quota_bills
 from quotaapi.console.text.display import time_words
+from quotaapi.kube.errors import Forbidden
 
 _MAIN_METRICS: Final = (COST, "gpu", *OTHER_ACCELERATORS, "cpu", "memory")
 _CHANGE: Final = "Change"
@@ -38,7 +39,10 @@ async def read_report(session: Session, query: BillQuery, period: DayRange, only
     if session.namespace and not only:
         bills = await _bills_of_namespace(session, query)
     else:
-        bills = await chosen_bills(session, only, query)
+        try:
+            bills = await chosen_bills(session, only, query)
+        except Forbidden as error:
+            raise no_access("the bill", session, only) from error
     if not bills:
         raise ConsoleError(
             f"You don't have access to the bill of {place(session)}. "
@@ -46,7 +50,7 @@ async def read_report(session: Session, query: BillQuery, period: DayRange, only
             403,
         )
     for bill in bills:
-        if bill.quota and bill.namespace:
+        if bill.quota and bill.namespace != namespace_filter(session, only):
             note(f"Warning: you may read only the spending of {bill.namespace} under {bill.quota}.")
     bills = [bill for bill in bills if bill.rows] or bills[:1]
     _print_notes(bills, period)
@@ -93,7 +97,7 @@ def _empty_bill_hint(bill: Bill) -> str:
     A misspelled name results in an empty bill rather than an error. The server can't reject names that don't
     exist, because the bill also covers deleted namespaces and quotas.
     """
-    if bill.quota:
+    if bill.quota and not bill.namespace:
         return (
             " If the quota is new or was renamed, earlier days are under other names. To list them, use -A --by quota."
         )

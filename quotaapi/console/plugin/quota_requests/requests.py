@@ -24,7 +24,7 @@ from quotaapi.console.model.limits import applied_budgets, applied_limits, is_re
 from quotaapi.console.plugin.output.view import note
 from quotaapi.console.plugin.output.words import at_most, suggestion
 from quotaapi.console.plugin.quota_requests.confirmation import confirm
-from quotaapi.console.plugin.scope import warn_of_unread
+from quotaapi.console.plugin.scope import Choice, namespace_filter, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.quota_reader import QuotaKey
@@ -192,14 +192,14 @@ async def ask(session: Session, name: str, quota: QuotaKey | None, terms: Terms,
 
 
 async def read_requests(
-    session: Session, quotas: Sequence[RawQuota] | None, *, here: bool
+    session: Session, quotas: Sequence[RawQuota] | None, only: Choice = None
 ) -> list[RawQuotaRequest] | None:
     """Reads the QuotaRequests that ask to raise any of `quotas`. Pending requests come first.
 
-    If `here` is true, the QuotaRequests in the session's namespace are included too. Returns None if the user
-    has access to neither the quotas nor the namespace's QuotaRequests.
+    Unless `only` chose those quotas, the requests in the session's namespace are included too. Returns None if the
+    user has access to neither the quotas nor the namespace's QuotaRequests.
     """
-    own = await quota_reader.listed_requests(session, session.namespace) if here else None
+    own = None if only else await quota_reader.listed_requests(session, session.namespace)
     if own is None and quotas is None:
         return None
     for_quotas = await quota_reader.requests_for(session, quotas or ())
@@ -209,6 +209,7 @@ async def read_requests(
     found = {
         full_name(request): cast("RawQuotaRequest", {**kind, **request})
         for request in (*(for_quotas or ()), *(own or ()))
+        if namespace_filter(session, only) in ("", request["metadata"]["namespace"])
     }
     return sorted(found.values(), key=lambda request: (request["status"]["phase"] != PENDING, full_name(request)))
 

@@ -19,7 +19,7 @@ from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quo
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.quotas.tree import print_tree
 from quotaapi.console.plugin.refusals import mention_recent
-from quotaapi.console.plugin.scope import Choice, chosen_quotas, warn_of_unread
+from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import read_trees
@@ -95,8 +95,10 @@ def elsewhere(session: Session) -> str:
     return "Choose a namespace with -n NAMESPACE."
 
 
-def no_access(what: str, session: Session) -> ConsoleError:
+def no_access(what: str, session: Session, only: Choice = None) -> ConsoleError:
     """Returns the error for a user who may not read `what`, such as "quotas", in the session's namespace."""
+    if only:
+        what += f" of {choice_words(only)}"
     return ConsoleError(f"You don't have access to {what} in {place(session)}. {elsewhere(session)}")
 
 

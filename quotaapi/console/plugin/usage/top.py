@@ -38,9 +38,9 @@ class TopQuery:
 async def read_rankings(session: Session, only: Choice, query: TopQuery) -> tuple[list[Ranking], str]:
     """Returns the rankings that aren't empty, and the metric by which they are sorted. Raises KubeError."""
     # The totals show which metrics are in use, which is needed to choose the one to sort by.
-    totals = await chosen_usages(session, only, UsageQuery(limit=1))
-    if not totals and not only:
-        raise no_access("the usage", session)
+    totals = await if_allowed(chosen_usages(session, only, UsageQuery(limit=1)))
+    if totals is None or not (totals or only):
+        raise no_access("the usage", session, only)
     await _warn_of_unenforced(session, only)
     metric = sort_metric(query.sort_by, (name for report in totals for name in report.total.used))
     reports = [await read_usage(session, _rows_query(report, query, metric)) for report in totals if report.total.used]
