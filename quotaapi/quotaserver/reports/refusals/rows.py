@@ -16,13 +16,13 @@ from admission.quota.history.refusal_records import DayRefusals, Subject, Tally
 from apis.garden.storage_keys import refusal_index_prefix, refusals_key
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.sources import ReportSources
 from storage.interface import Backend
 from storage.paging import read_pages
 
 _RECORDS_PER_READ: Final = 50
-"""The number of records to read at once. Decoding them blocks other tasks for up to about ten milliseconds."""
 
 
 class Row(NamedTuple):
@@ -42,6 +42,7 @@ async def read_rows(sources: ReportSources, scope: ReportScope, day: date) -> As
     """Yields the rows of one day that are in the scope. Raises storage errors."""
     async for page in _record_pages(sources.backend, scope, day):
         for record in page:
+            await pause()
             if scope.label and not await _has_label(sources, _namespace_of(record), *scope.label):
                 continue
             # Merge the rows that differ only in details that the client may not see.

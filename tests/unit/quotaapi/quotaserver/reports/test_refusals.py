@@ -15,6 +15,7 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import OutcomeUnknown, Unavailable
 from apis.meta.table import cells
 from apis.meta.values import Object
+from quotaapi.apiserver.pacing import Pacer
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.quotaserver import refusal_recorder
 from storage.cached_transactor import CachedTransactor
@@ -338,3 +339,13 @@ async def test_a_round_stops_at_its_size_limit_and_the_next_one_serves_the_other
         written.append([key.removeprefix(prefix) for key in keys if key.startswith(prefix)])
 
     assert written == [["vision"], ["speech"], ["vision"]]
+
+
+async def test_reading_refusals_gives_way_to_writes_even_if_none_of_them_is_shown(world: World) -> None:
+    await attempt(world, a_pod("train", "speech", cpu="11"))
+
+    with patch.object(Pacer, "wait_for_slice") as wait_for_slice:
+        page = await world.read("refusals", "label=team=nobody")
+
+    assert not page.records
+    wait_for_slice.assert_awaited()
