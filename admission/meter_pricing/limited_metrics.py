@@ -28,6 +28,7 @@ from operator import itemgetter
 from typing import Final, TypeVar, cast
 
 from apis.garden.v1beta1.common.metric_names import is_fixed_name
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import is_evicting, limited_metrics
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
@@ -58,7 +59,7 @@ class Quota:
     metrics: frozenset[str]
     selector: LabelSelector | None
     is_shared: bool
-    parent: tuple[str, str] | None
+    parent: QuotaRef | None
     created: str
     evicts: bool
 

@@ -13,6 +13,7 @@ from admission.enforcement.metering import Metering
 from admission.quota.model.division_sums import Share
 from admission.quota.model.spending import Spending
 from admission.quota.model.views import BindingView, QuotaLifetime, QuotaView
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.claim_owners import Owner
 from apis.meta.storage.record import Grants, Record
 from apis.meta.values import Object, valueclass
@@ -80,10 +81,10 @@ class Accounts(Protocol):
 
 
 class NamespaceQuotas(Protocol):
-    async def requestable_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
+    async def requestable_quotas(self, namespace: str) -> Mapping[QuotaRef, Object]:
         """Returns the quotas for which a QuotaRequest in this namespace can ask for an increase.
 
-        All of them apply to the namespace. The result is keyed by each quota's (namespace, name).
+        All of them apply to the namespace.
         """
 
 

@@ -101,7 +101,7 @@ def _note_grant(annotations: dict[str, str], write: ObjectWrite) -> None:
     if before == after:
         return
     request: Object = write.attributes.obj or write.attributes.old or {}
-    annotations[f"{PREFIX}quotas"] = "/".join(quota_of(request))
+    annotations[f"{PREFIX}quotas"] = str(quota_of(request))
     granted = dict(after["metrics"]) if after is not None else {}
     if after is not None:
         granted |= {f"budget[{name}]": amount for name, amount in after.get("budget", {}).items()}

@@ -42,12 +42,12 @@ from apis.garden.storage_keys import (
     NAMESPACE_LEDGERS,
     namespace_ledger_key,
     namespace_of_ledger,
-    object_key,
     parse_ledger_key,
     parse_object_key,
     split_object_key,
 )
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.meta.storage.record import Grant, Grants, InconsistentRecord, Record
 from apis.meta.types.quantity import NANOS, nanos_of
@@ -131,7 +131,7 @@ class Recount:
         request = record.object()
         grant = grant_of(request)
         if grant is not None:
-            grants = self._grants.setdefault(object_key("quotas", *quota_of(request)), {})
+            grants = self._grants.setdefault(quota_of(request).key, {})
             grants["/".join(split_object_key(record.key)[1:])] = grant
 
     def findings(self) -> Iterator[LedgerDiscrepancy | None]:
@@ -195,13 +195,13 @@ class Recount:
         for quota, grants in self._grants.items():
             if (view := self._view(quota)) is None or not view.scope.has_total:
                 for request, grant in grants.items():
-                    key = usage_key(request.partition("/")[0], *split_object_key(quota)[1:])
+                    key = usage_key(request.partition("/")[0], *QuotaRef.of_key(quota))
                     usages[key] = quota, {}
                     usage_grants.setdefault(key, {})[request] = grant
         quota_totals: dict[str, Usage] = {}
         for quota, namespace, total in self._charged_totals():
             if total is not None:
-                key = usage_key(namespace, *split_object_key(quota)[1:])
+                key = usage_key(namespace, *QuotaRef.of_key(quota))
                 add(usages.setdefault(key, (quota, {}))[1], total.used)
                 add(quota_totals.setdefault(quota, {}), total.used)
             yield None
@@ -253,7 +253,7 @@ class Recount:
         This is the case while the namespace's ledger still lists the deleted quota. The leader removes that
         entry and the QuotaUsage together.
         """
-        quota = object_key("quotas", *quota_of(usage.object()))
+        quota = quota_of(usage.object()).key
         ledger = self._namespace_ledgers.get(split_object_key(usage.key)[1])
         listed = Selection.of_record(ledger).quotas if ledger is not None else ()
         return is_left_behind(usage, self._view(quota)) and any(listed_quota.key == quota for listed_quota in listed)

@@ -15,14 +15,15 @@ from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 
 Annotations = Mapping[str, str]
 
-Deadlines = Mapping[tuple[str, str], datetime]
-"""The times at which a shoot must be deleted because of spent budgets, keyed by the quota's (namespace, name)."""
+Deadlines = Mapping[QuotaRef, datetime]
+"""The times at which a shoot must be deleted because of spent budgets, for each quota."""
 
 
 def annotations_of(shoot: Object) -> Annotations:
@@ -39,7 +40,7 @@ def deadlines_of(annotations: Annotations) -> Deadlines:
         quota, _, time = entry.partition("=")
         with suppress(ValueError):
             namespace, name = quota.split("/")
-            found[namespace, name] = parse_rfc3339(time)
+            found[QuotaRef(namespace, name)] = parse_rfc3339(time)
     return found
 
 
@@ -58,7 +59,7 @@ def with_expiration(annotations: Annotations, regular: str | None, deadlines: De
     changed = {name: value for name, value in annotations.items() if name not in own}
     if not deadlines:
         return changed if regular is None else changed | {EXPIRATION: regular}
-    entries = (f"{'/'.join(quota)}={format_rfc3339(at)}" for quota, at in sorted(deadlines.items()))
+    entries = (f"{quota}={format_rfc3339(at)}" for quota, at in sorted(deadlines.items()))
     first = min(deadlines.values())
     changed |= {SPENT_BUDGETS: ",".join(entries), EXPIRATION: format_rfc3339(first)}
     if regular is not None:

@@ -21,7 +21,8 @@ from admission.shoots.budget_expiration import (
     with_expiration,
 )
 from admission.shoots.expiration_change import ExpirationChange
-from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, object_key
+from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.unstructured import is_terminating
@@ -43,7 +44,7 @@ class DeadlineChange(ExpirationChange):
         self,
         record: Record,
         shoot: Object,
-        quotas: Collection[tuple[str, str]],
+        quotas: Collection[QuotaRef],
         views: ViewCache,
         *,
         now: datetime,
@@ -59,7 +60,7 @@ class DeadlineChange(ExpirationChange):
         keys = {self._binding, self._selection}
         for quota in self._quotas:
             usage = usage_key(self._namespace, *quota)
-            keys |= {object_key("quotas", *quota), usage, idle_spending_key(usage)}
+            keys |= {quota.key, usage, idle_spending_key(usage)}
         return RequiredKeys(shared=frozenset(keys))
 
     def _annotations(self, read: Read) -> Annotations:
@@ -73,8 +74,8 @@ class DeadlineChange(ExpirationChange):
         }
         return with_expiration(annotations, regular_expiration(annotations), deadlines)
 
-    def _calls_for_deadline(self, name: tuple[str, str], read: Read) -> bool:
-        if (record := read(object_key("quotas", *name))) is None:
+    def _calls_for_deadline(self, name: QuotaRef, read: Read) -> bool:
+        if (record := read(name.key)) is None:
             return False
         quota = self._views.quota(record)
         usage = usage_key(self._namespace, *name)

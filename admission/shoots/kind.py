@@ -122,7 +122,7 @@ class ShootKind:
     ) -> list[str]:
         _check_lifetimes(attributes, accounts)
         found = [
-            f"quota {quota.namespace}/{quota.name}: {error}"
+            f"quota {quota.ref}: {error}"
             for quota in (account.quota for account in accounts)
             if quota.machine_types is not None
             for error in forbidden_machine_types(shoot, attributes.old, quota.machine_types)
@@ -147,7 +147,7 @@ def _missing_prices(quota: QuotaView, shoot: Object, types: Set[TypeName]) -> It
         what = "machine" if is_machine else "volume"
         price = MACHINE_PRICE if is_machine else VOLUME_PRICE
         yield (
-            f"quota {quota.namespace}/{quota.name} limits cost, but {what} type {go_quote(name)} "
+            f"quota {quota.ref} limits cost, but {what} type {go_quote(name)} "
             f"has no price: choose another type, or ask an administrator to set its {price} in "
             f"CloudProfile {shoot['spec']['cloud']['profile']}"
         )

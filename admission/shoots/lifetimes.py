@@ -16,6 +16,7 @@ from admission.shoots.budget_expiration import (
     regular_expiration,
     with_expiration,
 )
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION, REGULAR_EXPIRATION
 from apis.meta.field_errors import FieldError, invalid
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
@@ -41,7 +42,7 @@ class ExceededLifetime:
     Only a user who may update that quota can set it. Anyone else gets the error `refusal`.
     """
 
-    quota: tuple[str, str]
+    quota: QuotaRef
     refusal: FieldError
 
 
@@ -228,20 +229,20 @@ def _beyond(
     )
 
 
-def _too_late(value: str, end: datetime, quota: tuple[str, str], days: int) -> FieldError:
+def _too_late(value: str, end: datetime, quota: QuotaRef, days: int) -> FieldError:
     lifetime = "1 day" if days == 1 else f"{days} days"
     detail = (
         f"must not be later than {format_rfc3339(end)}, the creation time plus {lifetime} "
-        f"(clusterLifetimeDays of quota {'/'.join(quota)}); only a quota owner "
+        f"(clusterLifetimeDays of quota {quota}); only a quota owner "
         "may set a later time"
     )
     return invalid(path_of(EXPIRATION), value, detail)
 
 
-def _budget_spent(value: str, deadline: datetime, quota: tuple[str, str]) -> FieldError:
+def _budget_spent(value: str, deadline: datetime, quota: QuotaRef) -> FieldError:
     detail = (
         f"must not be later than {format_rfc3339(deadline)}, because the budget of quota "
-        f"{'/'.join(quota)} is spent; only a quota owner may set a later time, "
+        f"{quota} is spent; only a quota owner may set a later time, "
         "but the cluster is kept if the budget renews or is raised in time"
     )
     return invalid(path_of(EXPIRATION), value, detail)

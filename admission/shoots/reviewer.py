@@ -108,7 +108,7 @@ def quota_figures(judgement: Judgement) -> list[Object]:
 
     The entries are sorted by namespace and name.
     """
-    accounts = sorted(judgement.accounts, key=lambda account: (account.quota.namespace, account.quota.name))
+    accounts = sorted(judgement.accounts, key=lambda account: account.quota.ref)
     return [
         {
             "namespace": account.quota.namespace,

@@ -71,7 +71,7 @@ class CurrentUsageReader:
 
     def _bound_namespaces(self, quota: QuotaView) -> Collection[str]:
         """Returns the namespaces that are using a quota without a selector, or that have spent some of its budget."""
-        usages = self.reader.by_index(QUOTA_USAGE.plural, "quota", f"{quota.namespace}/{quota.name}")
+        usages = self.reader.by_index(QUOTA_USAGE.plural, "quota", str(quota.ref))
         idle = self.reader.by_hidden_index(IDLE_BY_USAGE, usage_name(quota.namespace, quota.name))
         return {account_of(record.key).partition("/")[0] for record in (*usages, *idle)}
 

@@ -50,7 +50,7 @@ def selected_ledgers(reader: Reader, views: ViewCache, quota: QuotaView, namespa
     if namespace:
         candidates = reader.cached(namespace_ledgers_prefix(namespace)) or ()
     else:
-        candidates = reader.by_hidden_index(LEDGERS_BY_QUOTA, f"{quota.namespace}/{quota.name}")
+        candidates = reader.by_hidden_index(LEDGERS_BY_QUOTA, str(quota.ref))
     for ledger in candidates:
         if any(selecting.uid == quota.uid for selecting in views.selection(ledger).quotas):
             yield ledger

@@ -14,6 +14,7 @@ from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import BindingView, QuotaLifetime, QuotaView, lifetime_of, quota_keys
 from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.claim_owners import Owner
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
@@ -163,7 +164,7 @@ class NewestRecords:
                 found.append(lifetime)
         return found
 
-    async def requestable_quotas(self, namespace: str) -> Mapping[tuple[str, str], Object]:
+    async def requestable_quotas(self, namespace: str) -> Mapping[QuotaRef, Object]:
         keys: set[str] = set()
         for plural in BINDING_PLURALS.values():
             page = await self._reader.list(resource_prefix(plural, namespace), ListOptions())
@@ -173,11 +174,7 @@ class NewestRecords:
             keys.update(quota.key for quota in self._views.selection(ledger).quotas)
         quotas = [await self._newest(key) for key in keys]
         objects = [quota.object() for quota in quotas if quota is not None]
-        return {
-            (obj["metadata"]["namespace"], obj["metadata"]["name"]): obj
-            for obj in objects
-            if Scope(obj["spec"]["scope"]).is_requestable
-        }
+        return {QuotaRef.to(obj): obj for obj in objects if Scope(obj["spec"]["scope"]).is_requestable}
 
     async def _quotas_of(self, namespace: str, kind: str, name: str) -> Sequence[Record]:
         resource = BY_KIND.get(kind)

@@ -14,13 +14,7 @@ from admission.enforcement.metering import Metering, MeterState
 from admission.enforcement.volume_checks import volume_metrics
 from admission.meter_pricing.limited_metrics import ignored_in, parse_quota
 from admission.quota.model.selection import Selectors
-from apis.garden.storage_keys import (
-    heartbeats_prefix,
-    namespace_of_ledger,
-    object_key,
-    resource_prefix,
-    split_object_key,
-)
+from apis.garden.storage_keys import heartbeats_prefix, namespace_of_ledger, resource_prefix, split_object_key
 from apis.garden.v1beta1.metering.meter import METER, group_and_resource
 from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
@@ -131,7 +125,7 @@ class MeteredClusterReader:
     async def selected_by(self, quota: Object) -> Mapping[str, Object] | None:
         selector = LabelSelector.of_object(quota["spec"]["namespaceSelector"])
         if (parent := parent_of(quota)) is not None:
-            wanted = object_key(QUOTA.plural, *parent), Scope.SHARED
+            wanted = parent.key, Scope.SHARED
             quotas = (await self._resolver.selectors()).quotas
             inherited = next(
                 (quotas[candidate] for candidate in quotas if (candidate.key, candidate.scope) == wanted), None

@@ -15,6 +15,7 @@ from admission.quota.model.spending import millis_of
 from admission.quota.model.views import BindingView, QuotaView, binding_view, quota_view
 from apis.garden.storage_keys import IDLE_SPENDING, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.fields import NO_LIMITS, Action, action_of, enforced_condition, quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.quotaclaim import EVICTION_INDEX
 from apis.garden.v1beta1.quotas.budget import period_of
@@ -31,7 +32,7 @@ from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from storage.interface import Reader
 
-_ByQuota = Mapping[tuple[str, str], Sequence[Record]]
+_ByQuota = Mapping[QuotaRef, Sequence[Record]]
 
 _DECISION_AGE = timedelta(hours=1)
 """How long a decision is reported. It outlasts a restart of Prometheus, and ends before Alertmanager repeats it."""
@@ -125,9 +126,9 @@ def quota_metrics(reader: Reader, max_quotas: int, clock: Callable[[], datetime]
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = [*(reader.cached(IDLE_SPENDING) or ()), *(reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ())]
     bindings = [reader.cached(resource_prefix(plural)) or () for plural in BINDING_PLURALS.values()]
-    names = [split_object_key(record.key)[1:] for record in quotas]
-    requests = {name: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", "/".join(name)) for name in names}
-    evictions = {name: reader.by_index(QUOTA_CLAIM.plural, EVICTION_INDEX, "/".join(name)) for name in names}
+    names = [QuotaRef.of_key(record.key) for record in quotas]
+    requests = {name: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", str(name)) for name in names}
+    evictions = {name: reader.by_index(QUOTA_CLAIM.plural, EVICTION_INDEX, str(name)) for name in names}
     return chain(
         _families(quotas, usages, bindings, max_quotas, clock()),
         _omitting(quotas, bindings),
@@ -171,7 +172,7 @@ def _omitting(quotas: Sequence[Record], bindings: Sequence[Sequence[Record]]) ->
     for of_secret in by_secret.values():
         quota, omitting = omissions(of_secret, totals)
         if omitting:
-            counts[split_object_key(quota)[1:]] += len(omitting)
+            counts[QuotaRef.of_key(quota)] += len(omitting)
     yield _OMITTING.by(dict(counts.items()))
 
 

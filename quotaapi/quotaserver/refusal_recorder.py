@@ -25,8 +25,9 @@ from prometheus_client import Metric
 
 from admission.attributes import Attributes
 from admission.quota.history.refusal_records import DayRefusals, Excess
-from apis.garden.storage_keys import object_key, refusal_index_key, refusals_key, resource_prefix, split_object_key
+from apis.garden.storage_keys import object_key, refusal_index_key, refusals_key, resource_prefix
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.claim_owners import resource_of
 from apis.garden.v1beta1.metering.meter import METER, WARN
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
@@ -198,9 +199,9 @@ def _counters(quotas: Sequence[Record], counts: Mapping[tuple[str, Action], int]
     Counters that are zero are included. Otherwise a series would start at 1, and Prometheus' `increase` would
     miss the first refusal.
     """
-    names = [split_object_key(record.key)[1:] for record in quotas]
+    names = [QuotaRef.of_key(record.key) for record in quotas]
     yield _REFUSALS.by(
-        {(*name, action.value): counts.get(("/".join(name), action), 0) for name in names for action in Action}
+        {(*name, action.value): counts.get((str(name), action), 0) for name in names for action in Action}
     )
 
 

@@ -17,7 +17,7 @@ def read_share(reader: Reader, views: ViewCache, quota: QuotaView) -> Share:
     project`, every selected namespace gets the limits separately, so it also reads the list of those
     namespaces.
     """
-    requests = reader.by_index(QUOTA_REQUEST.plural, "grantedQuota", f"{quota.namespace}/{quota.name}")
+    requests = reader.by_index(QUOTA_REQUEST.plural, "grantedQuota", str(quota.ref))
     grants = {
         "/".join(split_object_key(request.key)[1:]): grant
         for request in requests

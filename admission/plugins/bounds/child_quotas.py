@@ -29,6 +29,7 @@ from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.garden.v1beta1.common.fields import quota_of, some_names
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA, changes_selection, is_moved, parent_of, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import DIVIDE, MAX_CHILDREN, Scope
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
@@ -100,13 +101,11 @@ class ChildQuotas:
             warnings.append(f"spec.parentRef: the quota now also applies to {some_names(gained)}")
         return warnings
 
-    async def _check_child(
-        self, attributes: Attributes, obj: Object, child: QuotaView, parent_name: tuple[str, str]
-    ) -> None:
+    async def _check_child(self, attributes: Attributes, obj: Object, child: QuotaView, parent_name: QuotaRef) -> None:
         siblings = await self._siblings(child, parent_name)
         if attributes.old is None and len(siblings) >= MAX_CHILDREN:
             raise attributes.forbidden(
-                f"quota {'/'.join(parent_name)} already has {len(siblings)} child quotas, and the "
+                f"quota {parent_name} already has {len(siblings)} child quotas, and the "
                 f"maximum is {MAX_CHILDREN}: delete one, or use a single child quota of scope "
                 "project for several namespaces"
             )
@@ -117,7 +116,7 @@ class ChildQuotas:
             attributes.warnings.extend(_warnings(parent.quota, sums))
         elif attributes.old is None:
             attributes.warnings.append(
-                f"spec.parentRef: there is no quota {'/'.join(parent_name)} of scope shared yet, "
+                f"spec.parentRef: there is no quota {parent_name} of scope shared yet, "
                 "so this quota has no effect until that is created"
             )
 
@@ -130,7 +129,7 @@ class ChildQuotas:
         grant = grant_of(request)
         if grant is None or grant == grant_of(attributes.old):
             return
-        found = await self._tree.quotas([object_key(QUOTA.plural, *quota_of(request))])
+        found = await self._tree.quotas([quota_of(request).key])
         if not found or (parent_name := found[0].parent) is None:
             return
         if not await self._may_see_sums(attributes.user, parent_name):
@@ -164,18 +163,18 @@ class ChildQuotas:
         selected = None if unsettled is None else await self._clusters.selected_by(unsettled)
         return share if selected is None else replace(share, namespaces=selected.keys())
 
-    async def _parent(self, name: tuple[str, str]) -> Share | None:
-        found = await self._tree.quotas([object_key(QUOTA.plural, *name)])
+    async def _parent(self, name: QuotaRef) -> Share | None:
+        found = await self._tree.quotas([name.key])
         return self._tree.share(found[0]) if found and found[0].scope is Scope.SHARED else None
 
-    async def _siblings(self, child: QuotaView, parent: tuple[str, str]) -> list[Share]:
+    async def _siblings(self, child: QuotaView, parent: QuotaRef) -> list[Share]:
         children = await self._tree.children(*parent)
         return [await self._share(other) for other in children if other.key != child.key]
 
-    async def _may_divide(self, user: UserInfo, quota: tuple[str, str]) -> bool:
+    async def _may_divide(self, user: UserInfo, quota: QuotaRef) -> bool:
         return await self._rights.may(user, DIVIDE, QUOTA.group, QUOTA.plural, *quota)
 
-    async def _may_see_sums(self, user: UserInfo, quota: tuple[str, str]) -> bool:
+    async def _may_see_sums(self, user: UserInfo, quota: QuotaRef) -> bool:
         if await self._may_divide(user, quota):
             return True
         usage = f"{QUOTA.plural}/{SUBRESOURCE}"

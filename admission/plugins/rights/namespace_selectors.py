@@ -69,7 +69,7 @@ class NamespaceSelectors:
         if (parent := parent_of(attributes.obj)) is not None:
             verb = DIVIDE
             target = parent
-            what = f"the quota {'/'.join(parent)}"
+            what = f"the quota {parent}"
         if not await self._rights.may(attributes.user, verb, QUOTA.group, QUOTA.plural, *target):
             raise attributes.forbidden(
                 f"User {go_quote(attributes.user.name)} cannot set spec.namespaceSelector: this "

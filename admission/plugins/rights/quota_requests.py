@@ -59,12 +59,12 @@ class QuotaRequests:
         if wanted in known:
             faults = list(unlimited_errors(attributes.obj["spec"], known[wanted]))
         else:
-            listed = ", ".join("/".join(quota) for quota in sorted(known)) or "none"
+            listed = ", ".join(str(quota) for quota in sorted(known)) or "none"
             detail = (
                 "no such quota of scope project or shared applies to this namespace (available: "
                 f"{listed}); to raise a quota of scope secret, ask its owner"
             )
-            faults = [field_errors.not_found("spec.quotaRef", "/".join(wanted), detail)]
+            faults = [field_errors.not_found("spec.quotaRef", str(wanted), detail)]
         if faults:
             raise attributes.invalid(*faults)
 
@@ -73,7 +73,7 @@ class QuotaRequests:
         if not await self._rights.may(attributes.user, "approve", GROUP, "quotas", *quota):
             why = (
                 f"User {field_errors.go_quote(attributes.user.name)} cannot approve or deny "
-                f"requests for quota {'/'.join(quota)}: this requires the approve verb on the "
+                f"requests for quota {quota}: this requires the approve verb on the "
                 "quota"
             )
             raise attributes.forbidden(why)

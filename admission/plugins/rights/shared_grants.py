@@ -9,7 +9,6 @@ delete the QuotaRequest.
 from admission.attributes import Attributes, DeleteAttributes
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase, Rights
 from admission.plugins.lookups import Accounts
-from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST, is_granted
 from apis.group import GROUP
@@ -36,7 +35,7 @@ class SharedGrants:
         if attributes.old is None or not is_granted(attributes.old):
             return
         quota = quota_of(attributes.old)
-        found = await self._quotas.quotas([object_key("quotas", *quota)])
+        found = await self._quotas.quotas([quota.key])
         if found and not found[0].scope.has_total:
             return
         if await self._namespaces.phase(attributes.namespace) in (NamespacePhase.TERMINATING, None):
@@ -44,5 +43,5 @@ class SharedGrants:
         if not await self._rights.may(attributes.user, "approve", GROUP, "quotas", *quota):
             raise attributes.forbidden(
                 f"User {go_quote(attributes.user.name)} cannot delete a grant that all namespaces "
-                f"of quota {'/'.join(quota)} rely on: this requires the approve verb on the quota"
+                f"of quota {quota} rely on: this requires the approve verb on the quota"
             )

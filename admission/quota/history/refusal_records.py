@@ -35,6 +35,7 @@ from typing import Final, NamedTuple
 from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, Shortage
 from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.encoding import codec
@@ -257,9 +258,9 @@ class Excess:
     def _lineage(self, shortage: Shortage) -> tuple[QuotaIdentity, ...]:
         return tuple(reversed(list(self._upwards(shortage.quota))))
 
-    def _upwards(self, name: tuple[str, str] | None) -> Iterator[QuotaIdentity]:
-        quotas = {(quota.namespace, quota.name): quota for quota in self.quotas}
+    def _upwards(self, name: QuotaRef | None) -> Iterator[QuotaIdentity]:
+        quotas = {quota.ref: quota for quota in self.quotas}
         while name in quotas:
             quota = quotas.pop(name)
-            yield QuotaIdentity(f"{quota.namespace}/{quota.name}", quota.uid)
+            yield QuotaIdentity(str(quota.ref), quota.uid)
             name = quota.parent

@@ -106,7 +106,7 @@ class QuotaAccount:
         return self._shortages(asked, prolonged) if self.quota.action is Action.WARN else []
 
     def _shortages(self, asked: Usage, prolonged: Usage | None) -> list[Shortage]:
-        quota = (self.quota.namespace, self.quota.name)
+        quota = self.quota.ref
         next_steps = self.quota.next_steps
         found: list[Shortage] = [*exceeded(quota, self.limits, self.used, asked, next_steps, self.currency)]
         return found if self._waives_budget else found + self._budget_shortages(asked, prolonged)
@@ -114,7 +114,7 @@ class QuotaAccount:
     def _budget_shortages(self, asked: Usage, prolonged: Usage | None) -> list[Shortage]:
         if (budget := self.budget) is None:
             return []
-        quota = (self.quota.namespace, self.quota.name)
+        quota = self.quota.ref
         kept = asked | (prolonged or {})
         return [
             *spent_budgets(quota, budget, self.spending, kept, self.quota.next_steps, self.currency),
@@ -135,7 +135,7 @@ class QuotaAccount:
         if not self._waives_budget or not (waived := self._budget_shortages(asked, prolonged)):
             return None
         return (
-            f"quota {self.quota.namespace}/{self.quota.name}: {'; '.join(map(str, waived))}; "
+            f"quota {self.quota.ref}: {'; '.join(map(str, waived))}; "
             "this is admitted and billed, because only limits can refuse a running service or a growing volume"
         )
 
@@ -147,7 +147,7 @@ class QuotaAccount:
         warning lists the metrics that are at or above `warnAtPercent` after the request. A metric is only
         listed if the request increases it.
         """
-        name = self.quota.namespace, self.quota.name
+        name = self.quota.ref
         if own := [shortage for shortage in tolerated if shortage.quota == name]:
             return f"admitted only because the quota's action is Warn: {refusal_message(own)}"
         used = self.used
@@ -164,4 +164,4 @@ class QuotaAccount:
                 metrics.append(NearMetric(limit, raised, self.currency))
         if not metrics:
             return None
-        return f"quota {self.quota.namespace}/{self.quota.name}: used {describe(metrics)}"
+        return f"quota {self.quota.ref}: used {describe(metrics)}"

@@ -170,5 +170,5 @@ class NamespaceSpendingLedger(SpendingLedger):
             # Any books here are from an earlier quota of this name that had bindings. The current day is in
             # the namespace's own books.
             return books and replace(books, today={}, owners=Owners())
-        owners = Owners((OwningQuota(f"{quota.namespace}/{quota.name}", quota.uid),))
+        owners = Owners((OwningQuota(str(quota.ref), quota.uid),))
         return Books(self.now_millis, {}, owners) if books is None else replace(books, owners=owners)

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from admission.quota.model.views import BindingView, QuotaView
 from apis.garden.storage_keys import binding_ledger_key, object_key, quota_references_key, split_object_key
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 
 NAME_MAX = 253
@@ -73,12 +74,12 @@ def _fault(binding: BindingView, quotas: Sequence[QuotaView]) -> str:
     found = {quota.key for quota in quotas}
     for key in binding.quota_keys:
         if key not in found:
-            return f"refers to the quota {'/'.join(split_object_key(key)[1:])}, which does not exist"
+            return f"refers to the quota {QuotaRef.of_key(key)}, which does not exist"
     for quota in quotas:
         if quota.selects:
-            return f"refers to the quota {quota.namespace}/{quota.name}, which has a namespace selector"
+            return f"refers to the quota {quota.ref}, which has a namespace selector"
     if not have_distinct_scopes(quotas):
-        names = " and ".join(f"{quota.namespace}/{quota.name}" for quota in quotas)
+        names = " and ".join(str(quota.ref) for quota in quotas)
         return f"refers to the quotas {names}, which have the same scope; only one quota of each scope is allowed"
     return ""
 
@@ -115,4 +116,4 @@ def references_of(quota_key: str) -> str:
 
     That ledger counts how many bindings and grants refer to the quota.
     """
-    return quota_references_key(*split_object_key(quota_key)[1:])
+    return quota_references_key(*QuotaRef.of_key(quota_key))

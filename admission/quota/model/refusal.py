@@ -7,6 +7,7 @@ from admission.quota.model.spending import SECOND, Spending, moment_of
 from admission.quota.model.usage import QuotaLimit, Usage
 from admission.quota.model.views import QuotaBudget
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import (
     NO_NEXT_STEPS,
     OBJECTION,
@@ -22,7 +23,7 @@ from apis.meta.types.units import ZERO, Nanos, spent_during, to_nano_hours, to_n
 
 
 def exceeded(
-    quota: tuple[str, str],
+    quota: QuotaRef,
     limits: Sequence[QuotaLimit[Nanos]],
     used: Usage,
     asked: Usage,
@@ -43,7 +44,7 @@ def exceeded(
 
 
 def spent_budgets(
-    quota: tuple[str, str], budget: QuotaBudget, spending: Spending, asked: Usage, next_steps: NextSteps, currency: str
+    quota: QuotaRef, budget: QuotaBudget, spending: Spending, asked: Usage, next_steps: NextSteps, currency: str
 ) -> list[ExhaustedBudget]:
     """Returns the budgets that refuse a request because they are fully spent.
 
@@ -60,7 +61,7 @@ def spent_budgets(
     ]
 
 
-def too_fast(quota: tuple[str, str], budget: QuotaBudget, asked: Usage, currency: str) -> list[TooFastForBudget]:
+def too_fast(quota: QuotaRef, budget: QuotaBudget, asked: Usage, currency: str) -> list[TooFastForBudget]:
     """Returns the budgets that the new usage, `asked`, would use up completely within a minute."""
     return [
         TooFastForBudget(quota, limit.shown, limit.format, grown, limit.nanos, currency)

@@ -54,13 +54,8 @@ from typing import Final
 from admission.quota.model.books import Owners, OwningQuota
 from admission.quota.model.charge_targets import ChargeTarget, usage_key
 from admission.quota.model.division import Detachment, arrange
-from apis.garden.storage_keys import (
-    namespace_ledger_key,
-    namespace_of_ledger,
-    object_key,
-    resource_prefix,
-    split_object_key,
-)
+from apis.garden.storage_keys import namespace_ledger_key, namespace_of_ledger, resource_prefix
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.encoding import codec
@@ -157,7 +152,7 @@ class Selection:
     def targets(self) -> Mapping[SelectingQuota, ChargeTarget]:
         """Maps each quota to the storage keys of the Quota and of its QuotaUsage in this namespace."""
         return {
-            quota: ChargeTarget(quota.key, usage_key(self.namespace, *split_object_key(quota.key)[1:]), quota.scope)
+            quota: ChargeTarget(quota.key, usage_key(self.namespace, *QuotaRef.of_key(quota.key)), quota.scope)
             for quota in self.quotas
         }
 
@@ -226,7 +221,7 @@ class Selectors:
             by_key[key] = selector
             self.quotas[SelectingQuota(key, uid, Scope(spec["scope"]), parent or "")] = selector
 
-    def detached_by_move(self, key: str, parent: tuple[str, str] | None) -> dict[str, Detachment]:
+    def detached_by_move(self, key: str, parent: QuotaRef | None) -> dict[str, Detachment]:
         """Returns the quotas that would select nothing if the quota `key` had this parent, each with the reason.
 
         Other quotas that are already detached are left out.
@@ -299,8 +294,8 @@ class SelectorChanges:
         return any(selector.matches(labels) for selector in self.new)
 
 
-def _quota_key(quota: tuple[str, str] | None) -> str | None:
-    return None if quota is None else object_key(QUOTA.plural, *quota)
+def _quota_key(quota: QuotaRef | None) -> str | None:
+    return None if quota is None else quota.key
 
 
 @dataclass(frozen=True, slots=True)

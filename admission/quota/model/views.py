@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from admission.quota.model.usage import QuotaLimit, limits_of
-from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.fields import Action, action_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import allows_missing, secret_of
 from apis.garden.v1beta1.quotas.budget import WhenSpent, declared_when_spent, when_spent_of
 from apis.garden.v1beta1.quotas.period import Period
@@ -22,7 +22,7 @@ from apis.meta.values import Object, valueclass
 class QuotaLifetime:
     """The cluster lifetime that a quota allows. `quota` is the quota's namespace and name."""
 
-    quota: tuple[str, str]
+    quota: QuotaRef
     days: int
 
 
@@ -57,7 +57,7 @@ class QuotaView:
     uid: str
     scope: Scope
     selects: bool
-    parent: tuple[str, str] | None
+    parent: QuotaRef | None
     limits: tuple[QuotaLimit[Nanos], ...]
     hard: Mapping[str, str]
     budget: QuotaBudget | None
@@ -67,6 +67,10 @@ class QuotaView:
     warn_at: int
     terminating: bool
     next_steps: NextSteps
+
+    @property
+    def ref(self) -> QuotaRef:
+        return QuotaRef(self.namespace, self.name)
 
     def restricts(self, metric: str) -> bool:
         """Returns whether the quota has a limit or a budget on a metric. `metric` must be a canonical name."""
@@ -128,8 +132,7 @@ def budget_of(quota: Object) -> QuotaBudget | None:
 def lifetime_of(quota: Object) -> QuotaLifetime | None:
     """Returns the cluster lifetime that a quota allows, or None if it doesn't set one."""
     days = (quota.get("spec") or {}).get("clusterLifetimeDays")
-    metadata = quota["metadata"]
-    return None if days is None else QuotaLifetime((metadata["namespace"], metadata["name"]), days)
+    return None if days is None else QuotaLifetime(QuotaRef.to(quota), days)
 
 
 def is_shortened(new: QuotaLifetime | None, old: QuotaLifetime | None) -> bool:
@@ -137,20 +140,20 @@ def is_shortened(new: QuotaLifetime | None, old: QuotaLifetime | None) -> bool:
     return new is not None and (old is None or new.days < old.days)
 
 
-def quota_references(binding: Object) -> tuple[tuple[str, str], ...]:
-    """Returns the (namespace, name) of each quota that a binding refers to, in order and without duplicates.
+def quota_references(binding: Object) -> tuple[QuotaRef, ...]:
+    """Returns each quota that a binding refers to, in order and without duplicates.
 
     Unlike `quotas_of`, it raises LookupError if a stored binding has an unknown format, because charges must
     not be guessed.
     """
     own = binding["metadata"].get("namespace", "")
-    named = ((ref.get("namespace") or own, ref["name"]) for ref in binding.get("quotas") or ())
+    named = (QuotaRef(ref.get("namespace") or own, ref["name"]) for ref in binding.get("quotas") or ())
     return tuple(dict.fromkeys(named))
 
 
 def quota_keys(binding: Object | None) -> tuple[str, ...]:
     references = () if binding is None else quota_references(binding)
-    return tuple(object_key("quotas", *quota) for quota in references)
+    return tuple(quota.key for quota in references)
 
 
 def binding_view(record: Record) -> BindingView:

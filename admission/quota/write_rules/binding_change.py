@@ -55,9 +55,7 @@ _BOUND_SCOPES = 2
 
 def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
     """Yields a warning if the quotas of a binding have no allowed machine type in common."""
-    allowed = {
-        f"{quota.namespace}/{quota.name}": quota.machine_types for quota in quotas if quota.machine_types is not None
-    }
+    allowed = {str(quota.ref): quota.machine_types for quota in quotas if quota.machine_types is not None}
     if len(allowed) > 1 and not frozenset.intersection(*allowed.values()):
         names = " and ".join(sorted(allowed))
         yield (

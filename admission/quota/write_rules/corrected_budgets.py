@@ -14,22 +14,17 @@ from admission.quota.ledgers.spending_ledgers import SpendingLedger
 from admission.quota.model.charge_targets import usage_key
 from admission.quota.model.grants import granted_budget
 from admission.quota.model.views import QuotaView
-from apis.garden.storage_keys import object_key, retired_spending_key
+from apis.garden.storage_keys import retired_spending_key
 from apis.garden.v1beta1.common.amounts import decimal_text
-from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.meta.types.units import NanoHours, to_nano_hours
 from apis.meta.values import Object
-
-
-def quota_key(quota: str) -> str:
-    """Returns the storage key of a quota that is given as `namespace/name`."""
-    return object_key(QUOTA.plural, *quota.split("/"))
 
 
 def budget_keys(namespace: str, quota: str) -> set[str]:
     """Returns the keys that must be locked to correct a namespace's spending against a quota."""
     usage = usage_key(namespace, *quota.split("/"))
-    return {quota_key(quota), usage, retired_spending_key(usage)}
+    return {QuotaRef.parse(quota).key, usage, retired_spending_key(usage)}
 
 
 def change_status(metric: str, before: NanoHours, after: NanoHours) -> Object:

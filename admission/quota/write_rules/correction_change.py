@@ -38,10 +38,11 @@ from admission.quota.model.books import Owners
 from admission.quota.model.selection import Selection
 from admission.quota.model.spending import added, day_of, millis_of
 from admission.quota.write_rules.change import ObjectChange
-from admission.quota.write_rules.corrected_budgets import CorrectedBudget, budget_keys, change_status, quota_key
+from admission.quota.write_rules.corrected_budgets import CorrectedBudget, budget_keys, change_status
 from apis.garden.storage_keys import corrected_key, namespace_ledger_key, object_key
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.reports.correction import CORRECTION, MAX_QUOTAS, amounts_of, days_of, named_quotas
 from apis.meta import field_errors
@@ -75,7 +76,7 @@ class _BookingChange(ObjectChange, ABC):
         budgets = {
             name: CorrectedBudget(balances, days.namespace, quota, entry, (first, last))
             for name, entry in sorted(wanted.budgets.items())
-            if (quota := balances.quota(quota_key(name))) is not None and quota.uid == entry.uid
+            if (quota := balances.quota(QuotaRef.parse(name).key)) is not None and quota.uid == entry.uid
         }
         # The object is completed in place, because a dry run responds with it.
         self._correction["spec"] = spec
@@ -173,7 +174,7 @@ class CorrectionChange(_BookingChange):
         default = booking.accounts[self._spec["namespace"]].spent if "quotas" in self._spec else None
         budgets = {}
         for name in quotas:
-            quota = balances.quota(quota_key(name))
+            quota = balances.quota(QuotaRef.parse(name).key)
             if quota is not None and (share := owned.get((name, quota.uid), default)) is not None:
                 spent = {metric: to_nano_millis(amount) for metric, amount in share.items()}
                 budgets[name] = BudgetEntry(quota.uid, dict.fromkeys(Period, spent))
@@ -184,7 +185,7 @@ class CorrectionChange(_BookingChange):
             detail = f"the namespace had {len(quotas)} quotas; name at most {MAX_QUOTAS} of them: {some_names(quotas)}"
             yield field_errors.required("spec.quotas", detail)
         for index, quota in enumerate(named_quotas(self._correction) or ()):
-            if balances.quota(quota_key(quota)) is None:
+            if balances.quota(QuotaRef.parse(quota).key) is None:
                 namespace, name = quota.split("/")
                 yield field_errors.object_not_found(f"spec.quotas[{index}].name", "Quota", name, namespace)
 

@@ -48,7 +48,7 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
             limited = {limit.metric for limit in account.limits}
             if new := _beyond(MAX_PER_QUOTA, account.used, names - limited):
                 yield (
-                    f"{WORTH_A_RETRY} {quota.namespace}/{quota.name} tracks at most {MAX_PER_QUOTA} "
+                    f"{WORTH_A_RETRY} {quota.ref} tracks at most {MAX_PER_QUOTA} "
                     f"different metrics, so it cannot add {new}: ask the quota owner to set a "
                     "limit for that metric"
                 )

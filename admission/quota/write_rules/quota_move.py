@@ -57,7 +57,7 @@ class QuotaMove:
         reasons = self.selectors.detached_by_move(self._key, self._parent).values()
         for reason, problem in _PROBLEMS.items():
             if reason in reasons:
-                error = field_errors.invalid("spec.parentRef", "/".join(self._parent or ()), problem)
+                error = field_errors.invalid("spec.parentRef", str(self._parent or ""), problem)
                 raise self._attributes.invalid(error)
 
     @property

@@ -81,7 +81,7 @@ class RequestChange(ObjectChange):
 
     def _faults(self, quota: QuotaView, balances: Balances) -> Iterator[field_errors.FieldError]:
         """Yields the reasons why the QuotaRequest can't be granted, for example because the quota is being deleted."""
-        where = f"quota {quota.namespace}/{quota.name}"
+        where = f"quota {quota.ref}"
         if not quota.scope.is_requestable:
             detail = f"{where} has scope {quota.scope.value}, so only its owner can raise it"
             yield field_errors.forbidden(QUOTA_REF, detail)

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.correction import DATE_FORMS, days_of
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
@@ -351,8 +352,8 @@ def _typed_name(text: str) -> tuple[str, str]:
     return type_name, name
 
 
-def _quota(text: str) -> tuple[str, str]:
+def _quota(text: str) -> QuotaRef:
     namespace, _, name = text.partition("/")
     if not (namespace and name):
         raise argparse.ArgumentTypeError(f"{text!r} is not {QUOTA}; see `kubectl quota`")
-    return namespace, name
+    return QuotaRef(namespace, name)

@@ -8,6 +8,7 @@ from datetime import UTC, date, datetime
 from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.lifetimes import end_of_life
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.times import parse_rfc3339
@@ -28,7 +29,7 @@ class Bound:
     A user can extend a Shoot beyond this time if they have permission to update the quota.
     """
 
-    quota: tuple[str, str]
+    quota: QuotaRef
     latest: datetime
     days: int = 0
 

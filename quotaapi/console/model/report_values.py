@@ -8,6 +8,7 @@ from typing import TypedDict
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.parameters import Unit
 from apis.garden.v1beta1.wire.common import RawAmounts
 from apis.garden.v1beta1.wire.reports import RawReport
@@ -44,10 +45,9 @@ class Report:
         return self.as_of.date()
 
     @property
-    def quota_key(self) -> tuple[str, str] | None:
+    def quota_ref(self) -> QuotaRef | None:
         """The namespace and the name of `quota`, if that is set."""
-        namespace, _, name = self.quota.partition("/")
-        return (namespace, name) if name else None
+        return QuotaRef.parse(self.quota) if self.quota else None
 
     @property
     def subject(self) -> str:

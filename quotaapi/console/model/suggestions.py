@@ -24,6 +24,7 @@ from zlib import crc32
 from apis.garden.v1beta1.common.amounts import is_size
 from apis.garden.v1beta1.common.fields import Action, some_names
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, counts_as
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawQuota
@@ -34,7 +35,6 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.values import Object
 from quotaapi.console.client.calls import new_object
 from quotaapi.console.model.usage_values import UsageRow
-from quotaapi.console.text.names import namespace_and_name
 
 _METERED_LABEL: Final = "quota.garden.sapcloud.io/metered"
 _GIBIBYTE: Final = 2**30
@@ -121,7 +121,7 @@ def suggest(
             f"Warning: the quotas are in {query.namespace}, which one of them limits. "
             "Use -n to choose a namespace that no team can write to."
         )
-    return Suggestions(sorted(quotas.values(), key=namespace_and_name), notes)
+    return Suggestions(sorted(quotas.values(), key=QuotaRef.to), notes)
 
 
 def _expects_pods(query: SuggestionQuery, group: _Group, labels: Mapping[str, Mapping[str, str]]) -> bool:
@@ -222,4 +222,4 @@ def _name_for(value: str) -> str:
 
 def _is_same_quota(suggested: Object, stored: RawQuota) -> bool:
     """Reports whether a stored quota has the name or the selector of a suggested one."""
-    return namespace_and_name(stored) == namespace_and_name(suggested) or selector_of(stored) == selector_of(suggested)
+    return QuotaRef.to(stored) == QuotaRef.to(suggested) or selector_of(stored) == selector_of(suggested)

@@ -34,7 +34,7 @@ async def names(session: Session, metavar: str) -> list[str]:
         return _spellings(await read_requests(session, quotas) or (), session.namespace)
     applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
     if metavar == "NAMESPACE/NAME":
-        return [*map(full_name, quotas or ()), *("/".join(quota_of(quota)) for quota in applied)]
+        return [*map(full_name, quotas or ()), *(str(quota_of(quota)) for quota in applied)]
     specs = [quota["spec"] for quota in (*(quotas or ()), *applied)]
     metrics = (name for spec in specs for name in (*dict_at(spec, "metrics"), *budget_metrics(spec)))
     return [metric_word(name) + ("=" if "=" in metavar else "") for name in metrics]

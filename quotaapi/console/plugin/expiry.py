@@ -159,7 +159,7 @@ async def _extend_shoot(session: Session, shoot: Object, wish: int | datetime | 
 
 
 def _refusal(bound: Bound, name: str) -> ConsoleError:
-    quota = "/".join(bound.quota)
+    quota = str(bound.quota)
     if bound.days:
         reason = f"{quota} allows {counted(bound.days, 'day')}"
         more = "days"

@@ -5,6 +5,7 @@ from datetime import date, datetime, timedelta
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import Action, some_names
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.refusal import KEPT_DAYS
 from apis.meta.table import age
 from quotaapi.console.client.calls import if_allowed
@@ -12,7 +13,6 @@ from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.output.view import GAP, Row, View, note
 from quotaapi.console.plugin.scope import namespace_filter
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.readers.quota_reader import QuotaKey
 from quotaapi.console.readers.refusals import OTHER_WORKLOADS, Refusal, RefusalQuery, read_refusals
 from quotaapi.console.text.names import metric_word
 
@@ -22,7 +22,7 @@ _RANKED: Final = ("namespace", "workload", "action", "count", "metric", "request
 _MIN_WORKLOAD_WIDTH: Final = 19
 
 
-async def read(session: Session, only: QuotaKey | None, days: int | None) -> list[Refusal]:
+async def read(session: Session, only: QuotaRef | None, days: int | None) -> list[Refusal]:
     """Returns the refusals to show. Raises KubeError.
 
     If `only` names a quota, these are the refusals that it caused. Otherwise they are the refusals in the

@@ -7,6 +7,7 @@ from collections.abc import Container, Iterable
 from dataclasses import replace
 from typing import cast
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.types.selectors import LabelSelector
@@ -19,18 +20,18 @@ from quotaapi.console.plugin.output.view import note
 from quotaapi.console.plugin.output.words import suggestion
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.bills import BillQuery, read_bill, read_quota_bills
-from quotaapi.console.readers.quota_reader import QuotaKey, quota_in_report
+from quotaapi.console.readers.quota_reader import quota_in_report
 from quotaapi.console.readers.usage_reports import UsageQuery, read_quota_usages, read_usage
-from quotaapi.console.text.names import full_name, namespace_and_name
+from quotaapi.console.text.names import full_name
 from quotaapi.kube.errors import Forbidden
 
-Choice = QuotaKey | LabelSelector | None
+Choice = QuotaRef | LabelSelector | None
 """The value of `--quota` or of `-l`, or None if the user gave neither."""
 
 
-def choice_words(only: QuotaKey | LabelSelector) -> str:
+def choice_words(only: QuotaRef | LabelSelector) -> str:
     """Describes the chosen quotas, for use in a sentence."""
-    return "/".join(only) if isinstance(only, tuple) else f"a quota with the labels {only}"
+    return str(only) if isinstance(only, QuotaRef) else f"a quota with the labels {only}"
 
 
 def namespace_filter(session: Session, only: Choice) -> str:
@@ -60,7 +61,7 @@ async def chosen_quotas(session: Session, only: Choice = None) -> list[RawQuota]
             raise
     if found:
         return [found]
-    name = "/".join(only)
+    name = str(only)
     others = await if_allowed(home.list("quotas")) or ()
     raise ConsoleError(f"There is no quota {name}.{suggestion(name, map(full_name, others))}")
 
@@ -104,19 +105,19 @@ async def chosen_usages(session: Session, only: Choice, query: UsageQuery) -> li
     return reports
 
 
-async def _topmost(session: Session, only: QuotaKey | LabelSelector) -> list[QuotaKey]:
+async def _topmost(session: Session, only: QuotaRef | LabelSelector) -> list[QuotaRef]:
     """Returns the selected quotas, except those whose parent is selected too, because its reports include them."""
-    if isinstance(only, tuple):
+    if isinstance(only, QuotaRef):
         return [only]
-    quotas = {namespace_and_name(quota): quota for quota in await chosen_quotas(session, only) or ()}
+    quotas = {QuotaRef.to(quota): quota for quota in await chosen_quotas(session, only) or ()}
     return [key for key, quota in quotas.items() if parent_of(quota) not in quotas]
 
 
-def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaKey]) -> None:
+def warn_of_unread(quotas: Iterable[RawQuota], read: Container[QuotaRef]) -> None:
     """Prints a warning for each quota whose usage is hidden from the user.
 
     `read` contains the quotas whose usage could be read. Each of the other `quotas` gets a warning.
     """
     for quota in quotas:
-        if namespace_and_name(quota) not in read:
+        if QuotaRef.to(quota) not in read:
             note(f"Warning: the usage of {full_name(quota)} is hidden, because you can't get quotas/usage.")

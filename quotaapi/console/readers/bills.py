@@ -3,12 +3,13 @@
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.bill import BILL, DAY, MAX_PAGE_ROWS, SUBRESOURCE
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from quotaapi.console.model.bill_values import Bill, parse_bill
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.model.report_values import Report, joined_pages
-from quotaapi.console.readers.quota_reader import Asker, QuotaKey
+from quotaapi.console.readers.quota_reader import Asker
 from quotaapi.console.readers.report_scopes import (
     Answer,
     ReportRequest,
@@ -31,7 +32,7 @@ class BillQuery:
 
     period: DayRange | None = None
     group_by: str = BY_NAMESPACE
-    quota: QuotaKey | None = None
+    quota: QuotaRef | None = None
     namespace: str = ""
     label: str = ""
     by_day: bool = False
@@ -42,7 +43,7 @@ class BillQuery:
 
 def scope_of(report: Report) -> BillQuery:
     """Returns a query that is limited to the same quota and namespace as a bill or a usage report."""
-    return BillQuery(quota=report.quota_key, namespace=report.namespace)
+    return BillQuery(quota=report.quota_ref, namespace=report.namespace)
 
 
 async def read_bill(asker: Asker, query: BillQuery, *, past: bool = False) -> Bill:
@@ -61,7 +62,7 @@ async def later_pages(asker: Asker, query: BillQuery, first: Bill) -> AsyncItera
 
     If the query returned several partial bills, `first` may be any one of them.
     """
-    query = replace(query, quota=first.quota_key, namespace=first.namespace)
+    query = replace(query, quota=first.quota_ref, namespace=first.namespace)
     page = first
     while page.next_page:
         page = _bill(await read_report(asker, _request(query, past=True, token=page.next_page)))
@@ -97,6 +98,6 @@ def _request(query: BillQuery, past: bool, token: str = "") -> ReportRequest:
 
 
 def _bill(answer: Answer) -> Bill:
-    quota = "/".join(answer.quota or ())
+    quota = str(answer.quota or "")
     bill = parse_bill(joined_pages(answer.listing.items), quota=quota, namespace=answer.namespace)
     return replace(bill, next_page=answer.listing.next_page)

@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from apis.garden.v1beta1.common.amounts import PlainUnit, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
@@ -22,7 +23,6 @@ from quotaapi.console.client.calls import if_readable
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
-from quotaapi.console.text.names import namespace_and_name
 
 _KeyT = TypeVar("_KeyT")
 
@@ -75,7 +75,7 @@ class Branch:
     `quota` has only the fields that a UsageReport shows. `namespaces` is the number of namespaces that it covers.
     """
 
-    key: quota_reader.QuotaKey
+    key: QuotaRef
     depth: int
     quota: RawQuota
     namespaces: int
@@ -85,7 +85,7 @@ class Branch:
 
     @property
     def name(self) -> str:
-        return "/".join(self.key)
+        return str(self.key)
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +120,7 @@ async def read_trees(asker: quota_reader.Asker, quotas: Sequence[RawQuota]) -> l
 
     Trees that the user may not read are left out. Raises KubeError.
     """
-    known = {namespace_and_name(quota): quota for quota in quotas}
+    known = {QuotaRef.to(quota): quota for quota in quotas}
     keys = set(filter(None, map(parent_of, quotas)))
     # If the quotas of all namespaces were listed, the children's references already include every parent.
     if not asker.everywhere or len(quotas) == 1:
@@ -131,7 +131,7 @@ async def read_trees(asker: quota_reader.Asker, quotas: Sequence[RawQuota]) -> l
     return [tree for tree in divided if tree.root.key not in below]
 
 
-async def read_tree(asker: quota_reader.Asker, key: quota_reader.QuotaKey) -> Tree | None:
+async def read_tree(asker: quota_reader.Asker, key: QuotaRef) -> Tree | None:
     """Returns the tree rooted at one quota, even if it has no children.
 
     Returns None if the user may not read it. Raises KubeError.
@@ -143,10 +143,10 @@ async def read_tree(asker: quota_reader.Asker, key: quota_reader.QuotaKey) -> Tr
 
 def trees_of(report: UsageReport) -> list[Tree]:
     """Arranges the quotas of a report that is grouped by quota in trees. Each quota is in exactly one tree."""
-    rows = {namespace_and_name(row.body["quota"]): row for row in report.rows if "quota" in row.body}
+    rows = {QuotaRef.to(row.body["quota"]): row for row in report.rows if "quota" in row.body}
     parents = {key: parent_of(row.body["quota"]) for key, row in rows.items()}
-    if report.quota_key in parents:
-        parents[report.quota_key] = None
+    if report.quota_ref in parents:
+        parents[report.quota_ref] = None
     trees: list[list[Branch]] = []
     for key, depth in in_tree_order(parents):
         if depth == 0:
@@ -172,7 +172,7 @@ def in_tree_order(parents: Mapping[_KeyT, _KeyT | None]) -> Iterator[tuple[_KeyT
             waiting += ((child, depth + 1) for child in reversed(children.get(key, ())))
 
 
-def _branch(key: quota_reader.QuotaKey, depth: int, row: UsageRow, report: UsageReport) -> Branch:
+def _branch(key: QuotaRef, depth: int, row: UsageRow, report: UsageReport) -> Branch:
     quota = row.body["quota"]
     return Branch(
         key=key,

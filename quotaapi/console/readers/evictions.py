@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.reports.groupings import BY_OBJECT
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
@@ -19,7 +20,6 @@ from apis.meta.unstructured import own_namespace
 from quotaapi.console.client.calls import if_readable
 from quotaapi.console.readers.quota_reader import Asker
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
-from quotaapi.console.text.names import namespace_and_name
 
 MAX_PODS: Final = 500
 """The maximum number of pods that are read for one quota."""
@@ -69,7 +69,7 @@ async def read_evictions(asker: Asker, quotas: Iterable[RawAnyQuota]) -> Evictio
 
 def _query(quota: RawAnyQuota) -> UsageQuery:
     is_applied = "quotaRef" in quota["spec"]
-    key = quota_of(quota) if is_applied else namespace_and_name(quota)
+    key = quota_of(quota) if is_applied else QuotaRef.to(quota)
     return UsageQuery(
         BY_OBJECT,
         quota=key,

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Protocol, TypeVar, cast
 
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_of
 from apis.garden.v1beta1.register import DIVISIBLE_QUOTA, QUOTA_USAGE
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA
@@ -25,13 +26,9 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.client.calls import if_allowed, if_readable, path_of
 from quotaapi.console.client.reads import Caller, Listing, ListRead, Read, ReportRead
-from quotaapi.console.text.names import namespace_and_name
 from quotaapi.kube.errors import Forbidden
 
 _ObjectT = TypeVar("_ObjectT", bound=ReadOnlyObject)
-
-QuotaKey = tuple[str, str]
-"""The namespace and the name of a quota."""
 
 
 class Asker(Protocol):
@@ -99,7 +96,7 @@ async def own_quotas(asker: Asker, namespace: str = "") -> list[RawQuota]:
     return cast("list[RawQuota] | None", await if_allowed(asker.items("quotas", namespace or asker.home))) or []
 
 
-async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
+async def divisible_quotas(asker: Asker) -> list[QuotaRef]:
     """Returns the quotas under which a department admin may create child quotas.
 
     The result is empty if the user may list quotas in all namespaces. Such a user can find these quotas in
@@ -110,12 +107,12 @@ async def divisible_quotas(asker: Asker) -> list[QuotaKey]:
     read = ListRead(asker.visitor, DIVISIBLE_QUOTA.plural, asker.home, watched=False)
     found = await if_allowed(asker.fetch(read))
     references = [item["quotaRef"] for item in found.items] if found else []
-    return [(reference["namespace"], reference["name"]) for reference in references]
+    return [QuotaRef(reference["namespace"], reference["name"]) for reference in references]
 
 
 async def _of_quotas(
-    asker: Asker, quotas: Iterable[QuotaKey], subresource: str, **parameters: str
-) -> dict[QuotaKey, list[Object]]:
+    asker: Asker, quotas: Iterable[QuotaRef], subresource: str, **parameters: str
+) -> dict[QuotaRef, list[Object]]:
     """Reads all pages of a subresource of each quota. A quota is left out if that is forbidden or not found."""
     given = tuple((name, value) for name, value in parameters.items() if value)
     found = {}
@@ -128,14 +125,14 @@ async def _of_quotas(
 
 
 async def _namespace_rows(
-    asker: Asker, quotas: Iterable[QuotaKey], namespace: str = ""
-) -> dict[QuotaKey, list[RawUsageRow]]:
+    asker: Asker, quotas: Iterable[QuotaRef], namespace: str = ""
+) -> dict[QuotaRef, list[RawUsageRow]]:
     """Returns the usage of each quota by namespace, leaving out the quotas whose usage the user may not read."""
     found = await _of_quotas(asker, quotas, "usage", groupBy=BY_NAMESPACE, namespace=namespace)
     return {key: [row for page in pages for row in page["rows"]] for key, pages in found.items()}
 
 
-async def quota_in_report(asker: Asker, quota: QuotaKey) -> RawQuota | None:
+async def quota_in_report(asker: Asker, quota: QuotaRef) -> RawQuota | None:
     """Returns the copy of a Quota that is included in its UsageReport.
 
     This is for users who may read the report, but not the Quota itself. Returns None if the user may not read
@@ -143,7 +140,7 @@ async def quota_in_report(asker: Asker, quota: QuotaKey) -> RawQuota | None:
     """
     found = await _of_quotas(asker, [quota], "usage", groupBy=BY_QUOTA)
     rows = (row for page in found.get(quota, ()) for row in page["rows"])
-    return next((row["quota"] for row in rows if row["name"] == "/".join(quota)), None)
+    return next((row["quota"] for row in rows if row["name"] == str(quota)), None)
 
 
 def _applied_quotas(*reports: Sequence[RawUsageRow]) -> list[RawAppliedQuota]:
@@ -157,7 +154,7 @@ async def quotas_of_namespace(asker: Asker, namespace: str) -> NamespaceQuotas:
             cast("list[RawAppliedQuota]", await asker.items("appliedquotas", namespace)), complete=True
         )
     except Forbidden:
-        own = map(namespace_and_name, await own_quotas(asker))
+        own = map(QuotaRef.to, await own_quotas(asker))
         found = await _namespace_rows(asker, sorted({*own, *await divisible_quotas(asker)}), namespace)
         if not any(found.values()):
             raise
@@ -181,12 +178,12 @@ async def quotas_for_decision(asker: Asker, request: RawQuotaRequest) -> Namespa
     return NamespaceQuotas(_applied_quotas(*found.values()), complete=False)
 
 
-async def namespaces_of(asker: Asker, quotas: Sequence[RawQuota]) -> dict[QuotaKey, list[RawAppliedQuota]]:
+async def namespaces_of(asker: Asker, quotas: Sequence[RawQuota]) -> dict[QuotaRef, list[RawAppliedQuota]]:
     """Returns each Quota's AppliedQuotas from all namespaces.
 
     A Quota is left out if the user may not read its usage.
     """
-    found: dict[QuotaKey, list[RawAppliedQuota]] = {namespace_and_name(quota): [] for quota in quotas}
+    found: dict[QuotaRef, list[RawAppliedQuota]] = {QuotaRef.to(quota): [] for quota in quotas}
     read = ListRead(asker.visitor, "appliedquotas", "", _referring_to(found), follows=QUOTA_USAGE.plural)
     if not quotas:
         return found
@@ -205,7 +202,7 @@ async def listed_requests(asker: Asker, namespace: str = "", selector: str = "")
 
 
 async def requests_of_quotas(
-    asker: Asker, quotas: Iterable[QuotaKey], namespace: str = ""
+    asker: Asker, quotas: Iterable[QuotaRef], namespace: str = ""
 ) -> list[RawQuotaRequest] | None:
     """Returns the QuotaRequests from the subresource `requests`, or None if that is forbidden for all quotas."""
     found = await _of_quotas(asker, quotas, "requests", namespace=namespace)
@@ -215,7 +212,7 @@ async def requests_of_quotas(
 
 async def requests_for(asker: Asker, quotas: Sequence[RawQuota]) -> list[RawQuotaRequest] | None:
     """Returns the QuotaRequests that ask to raise the given Quotas, or None if the user may not see any."""
-    if not (keys := set(map(namespace_and_name, quotas))):
+    if not (keys := set(map(QuotaRef.to, quotas))):
         return []
     listed = await listed_requests(asker, "", _referring_to(keys))
     if listed is None:
@@ -227,7 +224,7 @@ async def requests(asker: Asker, namespace: str = "") -> list[RawQuotaRequest]:
     """Returns the QuotaRequests that the user may see."""
     if (listed := await listed_requests(asker, namespace)) is not None:
         return listed
-    own = map(namespace_and_name, await own_quotas(asker))
+    own = map(QuotaRef.to, await own_quotas(asker))
     found = await requests_of_quotas(asker, own, namespace) or []
     if asker.home and not namespace:
         found += await listed_requests(asker, asker.home) or ()
@@ -251,18 +248,18 @@ async def bindings(asker: Asker, namespace: str = "") -> list[Object]:
     """
     if (listed := await if_allowed(listed_bindings(asker, namespace))) is not None:
         return listed
-    own = map(namespace_and_name, await own_quotas(asker))
+    own = map(QuotaRef.to, await own_quotas(asker))
     return await _reported_bindings(asker, own, namespace) or []
 
 
 async def bindings_for(asker: Asker, quota: RawQuota) -> list[Object] | None:
     """Returns the bindings that refer to a Quota, or None if the user may not see them."""
     if (listed := await if_allowed(listed_bindings(asker))) is None:
-        return await _reported_bindings(asker, [namespace_and_name(quota)])
-    return sorted((binding for binding in listed if namespace_and_name(quota) in quotas_of(binding)), key=own_namespace)
+        return await _reported_bindings(asker, [QuotaRef.to(quota)])
+    return sorted((binding for binding in listed if QuotaRef.to(quota) in quotas_of(binding)), key=own_namespace)
 
 
-async def _reported_bindings(asker: Asker, quotas: Iterable[QuotaKey], namespace: str = "") -> list[Object] | None:
+async def _reported_bindings(asker: Asker, quotas: Iterable[QuotaRef], namespace: str = "") -> list[Object] | None:
     """Returns the bindings from the quotas' usage reports, without duplicates.
 
     Returns None if the user may not read any of the reports.
@@ -273,7 +270,7 @@ async def _reported_bindings(asker: Asker, quotas: Iterable[QuotaKey], namespace
     return _unique(items) if found else None
 
 
-def _referring_to(quotas: Collection[QuotaKey]) -> str:
+def _referring_to(quotas: Collection[QuotaRef]) -> str:
     """Returns a field selector for the objects whose `spec.quotaRef` is one of the quotas.
 
     A field selector can't express "one of", so it may match other objects too. The caller must filter the

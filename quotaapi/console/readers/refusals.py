@@ -13,6 +13,7 @@ from typing import Final, cast
 
 from apis.garden.v1beta1.common.amounts import readable
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
@@ -21,7 +22,7 @@ from apis.garden.v1beta1.wire.refusal import RawExceeded, RawRefusal
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.model.report_values import partial_note, scope_words
-from quotaapi.console.readers.quota_reader import Asker, QuotaKey
+from quotaapi.console.readers.quota_reader import Asker
 from quotaapi.console.readers.report_scopes import Answer, ReportRequest, read_allowed_parts
 
 OTHER_WORKLOADS: Final = "(other workloads)"
@@ -38,7 +39,7 @@ class RefusalQuery:
     """
 
     period: DayRange | None = None
-    quota: QuotaKey | None = None
+    quota: QuotaRef | None = None
     namespace: str = ""
 
 
@@ -118,7 +119,7 @@ async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) ->
 
 
 def _coverage(scope: RefusalQuery | Answer) -> str:
-    return scope_words("/".join(scope.quota or ()), scope.namespace)
+    return scope_words(str(scope.quota or ""), scope.namespace)
 
 
 async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, RefusalCount]:

@@ -13,11 +13,11 @@ them. Those reports can overlap, so clients never add them up.
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import parent_of
 from quotaapi.console.client.calls import if_allowed, if_readable, path_of
 from quotaapi.console.client.reads import Listing, ReportRead
-from quotaapi.console.readers.quota_reader import Asker, QuotaKey, divisible_quotas, own_quotas
-from quotaapi.console.text.names import namespace_and_name
+from quotaapi.console.readers.quota_reader import Asker, divisible_quotas, own_quotas
 from quotaapi.kube.errors import Forbidden
 
 
@@ -32,7 +32,7 @@ class ReportRequest:
     plural: str
     subresource: str
     parameters: Mapping[str, str]
-    quota: QuotaKey | None = None
+    quota: QuotaRef | None = None
     namespace: str = ""
     all_pages: bool = False
     past: bool = False
@@ -44,7 +44,7 @@ class Answer:
     """The response to a ReportRequest. `quota` and `namespace` are set if it covers only those."""
 
     listing: Listing
-    quota: QuotaKey | None
+    quota: QuotaRef | None
     namespace: str
 
 
@@ -95,7 +95,7 @@ async def read_topmost_quotas(asker: Asker, request: ReportRequest, *, divisible
     Set `divisible` to false if the user has asked about one namespace. An administrator may create children
     under every quota, so their search would otherwise cover the whole cluster.
     """
-    parents = {namespace_and_name(quota): parent_of(quota) for quota in await own_quotas(asker)}
+    parents = {QuotaRef.to(quota): parent_of(quota) for quota in await own_quotas(asker)}
     departments = await divisible_quotas(asker) if divisible else ()
     outside = {*filter(None, parents.values()), *departments} - parents.keys()
     waiting = sorted({*outside, *(key for key, parent in parents.items() if not parent)})
@@ -126,7 +126,7 @@ async def _first_allowed(asker: Asker, request: ReportRequest, *, home: str) -> 
 
 def _scopes(request: ReportRequest, home: str) -> Iterator[tuple[str, dict[str, str], str]]:
     """Yields the path and the filters of each scope that can answer, and the namespace that it is limited to."""
-    quota = "/".join(request.quota or ())
+    quota = str(request.quota or "")
     namespace = request.namespace
     yield path_of(request.plural), {"quota": quota, "namespace": namespace}, namespace
     if request.quota:

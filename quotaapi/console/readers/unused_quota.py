@@ -83,7 +83,7 @@ async def read_unused(asker: Asker, bill: Bill, wanted: str = "") -> UnusedQuota
     has_days = bill.period.first <= bill.today and bill.period.last >= bill.today - timedelta(KEPT_DAYS)
     if bill.namespace or not has_days:
         return None
-    usage = await if_readable(read_usage(asker, UsageQuery(BY_QUOTA, quota=bill.quota_key)))
+    usage = await if_readable(read_usage(asker, UsageQuery(BY_QUOTA, quota=bill.quota_ref)))
     if usage is None or not (limited := {metric for row in usage.rows for metric in _limits(row)}):
         return None
     metrics = [metric for metric in _SCARCEST_FIRST if metric in limited] + sorted(limited.difference(_SCARCEST_FIRST))
@@ -93,7 +93,7 @@ async def read_unused(asker: Asker, bill: Bill, wanted: str = "") -> UnusedQuota
     averages = await _averages(asker, bill, rows, metric)
     limits = await _lasting_limits(asker, rows, metric)
     quotas = {name: QuotaUse(unit.rounded(average), limits[name]) for name, average in averages.items()}
-    parents = {row.name: "/".join(parent_of(row.body.get("quota")) or ()) for row in usage.rows}
+    parents = {row.name: str(parent_of(row.body.get("quota")) or "") for row in usage.rows}
     return UnusedQuota(metric, unit, metrics, with_children(quotas, parents))
 
 

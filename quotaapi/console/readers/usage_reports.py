@@ -2,13 +2,14 @@
 
 from dataclasses import dataclass
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
 from apis.garden.v1beta1.reports.usagereport import SUBRESOURCE, USAGE_REPORT
 from quotaapi.console.client.calls import if_readable
 from quotaapi.console.model.report_values import Report
 from quotaapi.console.model.usage_values import UsageReport, parse_usage
-from quotaapi.console.readers.quota_reader import Asker, QuotaKey
+from quotaapi.console.readers.quota_reader import Asker
 from quotaapi.console.readers.report_scopes import (
     Answer,
     ReportRequest,
@@ -26,7 +27,7 @@ class UsageQuery:
     """
 
     group_by: str = BY_NAMESPACE
-    quota: QuotaKey | None = None
+    quota: QuotaRef | None = None
     namespace: str = ""
     label: str = ""
     within: str = ""
@@ -39,7 +40,7 @@ class UsageQuery:
 
 def usage_scope_of(report: Report) -> UsageQuery:
     """Returns a query that is limited to the same quota and namespace as a bill or a usage report."""
-    return UsageQuery(quota=report.quota_key, namespace=report.namespace)
+    return UsageQuery(quota=report.quota_ref, namespace=report.namespace)
 
 
 async def read_usage(asker: Asker, query: UsageQuery) -> UsageReport:
@@ -62,7 +63,7 @@ async def read_quota_usages(asker: Asker, query: UsageQuery, *, divisible: bool 
     return [_report(answer) for answer in answers]
 
 
-async def read_currency(asker: Asker, quota: QuotaKey | None = None) -> str:
+async def read_currency(asker: Asker, quota: QuotaRef | None = None) -> str:
     """Returns the installation's currency, or "" if it has none or the user may not read any usage.
 
     Every report states the currency, so this reads a small one, for `quota` if that is given.
@@ -94,5 +95,5 @@ def _request(query: UsageQuery) -> ReportRequest:
 
 
 def _report(answer: Answer) -> UsageReport:
-    quota = "/".join(answer.quota or ())
+    quota = str(answer.quota or "")
     return parse_usage(*answer.listing.items, quota=quota, namespace=answer.namespace)

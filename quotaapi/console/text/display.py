@@ -77,7 +77,7 @@ def missing_quotas(bindings: Iterable[Object], applied: Iterable[RawAppliedQuota
     """
     existing = {quota_of(applied_quota) for applied_quota in applied}
     return [
-        (full_name(binding), "/".join(quota))
+        (full_name(binding), str(quota))
         for binding in bindings
         for quota in quotas_of(binding)
         if quota not in existing

@@ -23,7 +23,7 @@ def full_name(obj: ReadOnlyObject) -> str:
 
 def quota_name_of(obj: ReadOnlyObject) -> str:
     """Returns the `namespace/name` of the quota in an object's `spec.quotaRef`."""
-    return "/".join(quota_of(obj))
+    return str(quota_of(obj))
 
 
 def metric_word(metric: str) -> str:

@@ -26,7 +26,8 @@ from admission.quota.model.selection import MAX_QUOTAS
 from admission.quota.model.spending import millis_of
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.idle_spending import Disposal, IdleDisposal, disposal_of, ledger_key_of
-from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS, resource_prefix, split_object_key
+from apis.garden.storage_keys import IDLE_SPENDING, NAMESPACE_LEDGERS, resource_prefix
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
@@ -90,8 +91,7 @@ async def dispose_of_idle_records(context: ControllerContext) -> None:
     # deleted.
     idle_records = context.cached(IDLE_SPENDING)
     quotas = {
-        usage_name(*split_object_key(record.key)[1:]): record
-        for record in context.cached(resource_prefix(QUOTA.plural))
+        usage_name(*QuotaRef.of_key(record.key)): record for record in context.cached(resource_prefix(QUOTA.plural))
     }
     ledgers = {record.key: record for record in context.cached(NAMESPACE_LEDGERS)}
     views = context.evaluator.views

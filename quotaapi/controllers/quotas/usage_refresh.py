@@ -12,7 +12,7 @@ from functools import partial
 from admission.quota.ledgers.quota_ledgers import shows_limits
 from admission.quota.model.views import QuotaView
 from admission.quota.write_rules.quota_change import UsageRefresh
-from apis.garden.storage_keys import object_key, resource_prefix
+from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.register import QUOTA, QUOTA_USAGE
 from apis.meta.storage.record import Record
@@ -58,7 +58,7 @@ async def ledger_and_quota(context: ControllerContext, key: str) -> tuple[Record
     ledger = await context.get(key)
     quota = ledger
     if ledger is not None and not key.startswith(_QUOTAS):
-        quota = await context.get(object_key(QUOTA.plural, *quota_of(ledger.object())))
+        quota = await context.get(quota_of(ledger.object()).key)
     if ledger is None or quota is None:
         return None
     return ledger, context.evaluator.views.quota(quota)

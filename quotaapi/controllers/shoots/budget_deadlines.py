@@ -25,6 +25,7 @@ from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.deadline_change import DeadlineChange
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.common.fields import EXHAUSTED
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.gardener.shoot import SPENT_BUDGETS
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_INDEX
@@ -74,11 +75,11 @@ def budget_deadlines(context: ControllerContext, grace: timedelta) -> Controller
 
 
 async def update_deadlines(
-    context: ControllerContext, key: str, quotas: Collection[tuple[str, str]] = (), grace: timedelta = timedelta()
+    context: ControllerContext, key: str, quotas: Collection[QuotaRef] = (), grace: timedelta = timedelta()
 ) -> bool:
     """Updates the budget deadlines of one shoot. `key` is the shoot's storage key.
 
-    Deadlines that no longer apply are removed. `quotas` lists the quotas to check, as (namespace, name). If
+    Deadlines that no longer apply are removed. `quotas` lists the quotas to check. If
     one of them has a spent budget, the shoot gets a deadline of now plus `grace`. Returns whether the shoot
     was changed.
     """
@@ -98,10 +99,10 @@ async def _reconcile(context: ControllerContext, grace: timedelta, _key: str) ->
     by_index = context.reader.by_index
     spent = [record for kind in (QUOTA, QUOTA_USAGE) for record in by_index(kind.plural, BUDGET_INDEX, EXHAUSTED)]
     shoots = {shoot.key: shoot for shoot in by_index(SHOOT.plural, SPENT_BUDGETS, SPENT_BUDGETS)}
-    wanted: dict[str, set[tuple[str, str]]] = {key: set() for key in shoots}
+    wanted: dict[str, set[QuotaRef]] = {key: set() for key in shoots}
     async for quota, shoot in _shoots_to_expire(context, spent):
         shoots[shoot.key] = shoot
-        wanted.setdefault(shoot.key, set()).add((quota.namespace, quota.name))
+        wanted.setdefault(shoot.key, set()).add(quota.ref)
     differing: list[str] = []
     async for some in in_parts(list(shoots.values())):
         differing += (shoot.key for shoot in some if _differs(shoot.object(), wanted[shoot.key]))
@@ -138,7 +139,7 @@ async def _shoots_to_expire(
 
 
 def _shoots_by_namespace(reader: Reader, quota: QuotaView) -> Iterator[tuple[str, Sequence[Record]]]:
-    name = f"{quota.namespace}/{quota.name}"
+    name = str(quota.ref)
     if quota.selects:
         for usage in reader.by_index(QUOTA_USAGE.plural, "quota", name):
             _, namespace, _ = split_object_key(usage.key)
@@ -152,5 +153,5 @@ def _shoots_by_namespace(reader: Reader, quota: QuotaView) -> Iterator[tuple[str
     yield from found.items()
 
 
-def _differs(shoot: Object, quotas: set[tuple[str, str]]) -> bool:
+def _differs(shoot: Object, quotas: set[QuotaRef]) -> bool:
     return not is_terminating(shoot) and deadlines_of(annotations_of(shoot)).keys() != quotas

@@ -18,6 +18,7 @@ from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import object_key, resource_prefix
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.divisiblequota import DIVISIBLE_QUOTA, MAX_CHECKED
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import DIVIDE, MAX_DEPTH, Scope
@@ -101,9 +102,9 @@ def _possible_parents(quotas: Sequence[QuotaView]) -> list[QuotaView]:
     """
     shared = [quota for quota in quotas if quota.scope is Scope.SHARED]
     found: list[QuotaView] = []
-    parents: set[tuple[str, str] | None] = {None}
+    parents: set[QuotaRef | None] = {None}
     for _ in range(1, MAX_DEPTH):
         level = [quota for quota in shared if quota.parent in parents]
-        parents = {(quota.namespace, quota.name) for quota in level}
+        parents = {quota.ref for quota in level}
         found += level
     return found

@@ -6,9 +6,8 @@ from datetime import date, datetime
 from admission.enforcement.metering import UNREADY_GRACE_PERIOD, Metering, MeterState
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import QuotaView
-from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.metric_names import COST, is_fixed_name
-from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import LABEL_PREFIX
 from apis.garden.v1beta1.reports.parameters import Unit, unit_of
 from apis.meta.types.times import format_rfc3339
@@ -69,7 +68,7 @@ def _unready_since(meter: MeterState, metering: Metering, scope: ReportScope) ->
     key = ""
     uncounted = [name for name in meter.uncounted if scope.namespace in ("", name)]
     if scope.quota and scope.access is not Access.NAMESPACE:
-        key = object_key(QUOTA.plural, *scope.quota.split("/"))
+        key = QuotaRef.parse(scope.quota).key
         uncounted = [name for name in uncounted if name in metering.uncounted_by_quota.get(key, ())]
     if uncounted:
         return meter.unready_since
@@ -97,9 +96,7 @@ def _declared_sizes(scope: ReportScope, quotas: Iterable[QuotaView]) -> set[str]
     return {
         limit.metric
         for quota in quotas
-        if scope.namespace
-        or scope.quota == f"{quota.namespace}/{quota.name}"
-        or (quota.selects and quota.parent is None)
+        if scope.namespace or scope.quota == str(quota.ref) or (quota.selects and quota.parent is None)
         for limit in limits_of(quota)
         if limit.format == "BinarySI" and not is_fixed_name(limit.metric)
     }

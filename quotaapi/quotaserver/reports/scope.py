@@ -13,6 +13,7 @@ from datetime import date
 from enum import Enum, auto
 
 from apis.garden.storage_keys import namespace_ledgers_prefix, object_key
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta import errors
@@ -103,7 +104,7 @@ async def is_large(sources: ReportSources, scope: ReportScope) -> bool:
     if not scope.quota:
         return True
     reader = sources.reader
-    if await reader.get(object_key(QUOTA.plural, *scope.quota.split("/")), resource_version=0) is None:
+    if await reader.get(QuotaRef.parse(scope.quota).key, resource_version=0) is None:
         return True  # Only the history knows the size of a deleted quota.
     selected = reader.by_hidden_index(LEDGERS_BY_QUOTA, scope.quota)
     in_use = reader.by_index(QUOTA_USAGE.plural, "quota", scope.quota, limit=MAX_SMALL_NAMESPACES + 1)

@@ -10,6 +10,7 @@ from typing import Any
 
 from apis.garden.v1beta1.common.amounts import money_text, parsed_nanos, readable
 from apis.garden.v1beta1.common.metric_names import COST, MAX_NAME_LENGTH, SUPPORTED, canonical_metric
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.group import GROUP
 from apis.meta import field_errors
 from apis.meta.abridging import some_of
@@ -48,10 +49,10 @@ def quota_reference(doc: str, *, immutable: bool = True) -> Struct:
     )
 
 
-def quota_of(obj: ReadOnlyObject) -> tuple[str, str]:
-    """Returns the (namespace, name) of the quota that an object's `spec.quotaRef` refers to."""
+def quota_of(obj: ReadOnlyObject) -> QuotaRef:
+    """Returns the quota that an object's `spec.quotaRef` refers to."""
     ref = ("spec", "quotaRef")
-    return text_at(obj, *ref, "namespace"), text_at(obj, *ref, "name")
+    return QuotaRef(text_at(obj, *ref, "namespace"), text_at(obj, *ref, "name"))
 
 
 def reference_namespace(reference: object, namespace: str) -> None:
@@ -159,9 +160,7 @@ EXHAUSTED = "Exhausted"
 # Columns
 
 
-QUOTA_COLUMN = Column(
-    "Quota", lambda obj, _header: "/".join(quota_of(obj)), description="Namespace and name of the quota."
-)
+QUOTA_COLUMN = Column("Quota", lambda obj, _header: str(quota_of(obj)), description="Namespace and name of the quota.")
 
 ENFORCED = "Enforced"
 """The condition that reports whether a quota with a selector really refuses excess usage. Only the server sets it."""

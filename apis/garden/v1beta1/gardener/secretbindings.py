@@ -13,6 +13,7 @@ quotas under the control of the secret's owner.
 from collections.abc import Callable, Iterator, Mapping
 
 from apis.garden.v1beta1.common.fields import IN_USE, PROTECTED, STATUS, protection_index, reference_namespace
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
 from apis.meta.columns import AGE
@@ -43,11 +44,12 @@ def secret_of(binding: Object) -> tuple[str, str]:
     return namespace, text_at(binding, "secretRef", "name")
 
 
-def quotas_of(binding: Object) -> list[tuple[str, str]]:
-    """Returns the (namespace, name) of each quota that a binding refers to, in the order in which they are listed."""
+def quotas_of(binding: Object) -> list[QuotaRef]:
+    """Returns each quota that a binding refers to, in the order in which they are listed."""
     own = own_namespace(binding)
     return [
-        (text_at(reference, "namespace") or own, text_at(reference, "name")) for reference in list_at(binding, "quotas")
+        QuotaRef(text_at(reference, "namespace") or own, text_at(reference, "name"))
+        for reference in list_at(binding, "quotas")
     ]
 
 
@@ -125,7 +127,7 @@ def _quotas_cell(obj: Object, _header: Header) -> object:
 
 
 def _quota_keys(obj: Object) -> tuple[str, ...]:
-    return tuple(f"{namespace}/{name}" for namespace, name in quotas_of(obj))
+    return tuple(map(str, quotas_of(obj)))
 
 
 def _secret_keys(obj: Object) -> tuple[str, ...]:

@@ -25,6 +25,7 @@ from apis.garden.v1beta1.common.fields import (
 )
 from apis.garden.v1beta1.common.label_selector import selector_errors
 from apis.garden.v1beta1.common.metric_names import STORAGE
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import budget_errors, budget_metrics, eviction_errors, limited_metrics
 from apis.garden.v1beta1.quotas.budget_use import BUDGET_COLUMN, BUDGET_INDEX, budget_index
 from apis.garden.v1beta1.quotas.enforcement import applies_through_bindings, enforcement_columns
@@ -65,11 +66,11 @@ def selector_of(quota: ReadOnlyObject | None) -> Object | None:
     return selector
 
 
-def parent_of(quota: ReadOnlyObject | None) -> tuple[str, str] | None:
-    """Returns the (namespace, name) of a quota's parent from `spec.parentRef`, or None if it has no parent."""
+def parent_of(quota: ReadOnlyObject | None) -> QuotaRef | None:
+    """Returns a quota's parent from `spec.parentRef`, or None if it has no parent."""
     if (reference := at(quota, "spec", "parentRef")) is None:
         return None
-    return text_at(reference, "namespace"), text_at(reference, "name")
+    return QuotaRef(text_at(reference, "namespace"), text_at(reference, "name"))
 
 
 def is_moved(new: ReadOnlyObject | None, old: ReadOnlyObject | None) -> bool:
@@ -103,7 +104,7 @@ def _volume_index(quota: Object) -> tuple[str, ...]:
 
 def _parent_index(quota: Object) -> tuple[str, ...]:
     parent = parent_of(quota)
-    return () if parent is None else ("/".join(parent),)
+    return () if parent is None else (str(parent),)
 
 
 def _parent_rules(quota: Object) -> Iterator[FieldError]:

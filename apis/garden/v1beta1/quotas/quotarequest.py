@@ -181,12 +181,12 @@ def is_granted(request: ReadOnlyObject) -> bool:
 
 
 def _granted_quotas(obj: Object) -> tuple[str, ...]:
-    return ("/".join(quota_of(obj)),) if is_granted(obj) else ()
+    return (str(quota_of(obj)),) if is_granted(obj) else ()
 
 
 def _pending_quotas(obj: Object) -> tuple[str, ...]:
     waits = text_at(obj, "status", "phase") == PENDING and not is_terminating(obj)
-    return ("/".join(quota_of(obj)),) if waits else ()
+    return (str(quota_of(obj)),) if waits else ()
 
 
 QUOTA_REQUEST = Resource(
@@ -233,8 +233,8 @@ QUOTA_REQUEST = Resource(
     rules=bounded(_rules),
     warnings=_warnings,
     selectable_fields={
-        "spec.quotaRef.namespace": lambda obj: quota_of(obj)[0],
-        "spec.quotaRef.name": lambda obj: quota_of(obj)[1],
+        "spec.quotaRef.namespace": lambda obj: quota_of(obj).namespace,
+        "spec.quotaRef.name": lambda obj: quota_of(obj).name,
         "status.phase": lambda obj: text_at(obj, "status", "phase"),
     },
     indexes={"grantedQuota": _granted_quotas, "pendingQuota": _pending_quotas},

@@ -87,8 +87,8 @@ QUOTA_USAGE = Resource(
     ),
     verbs=("get", "list", "watch"),
     selectable_fields={
-        "spec.quotaRef.namespace": lambda obj: quota_of(obj)[0],
-        "spec.quotaRef.name": lambda obj: quota_of(obj)[1],
+        "spec.quotaRef.namespace": lambda obj: quota_of(obj).namespace,
+        "spec.quotaRef.name": lambda obj: quota_of(obj).name,
     },
-    indexes={BUDGET_INDEX: budget_index, "quota": lambda obj: ("/".join(quota_of(obj)),)},
+    indexes={BUDGET_INDEX: budget_index, "quota": lambda obj: (str(quota_of(obj)),)},
 )

@@ -26,6 +26,7 @@ from urllib.parse import quote, unquote
 
 from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, canonical_metric, format_of_limit
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import unit_suffix
 from apis.garden.v1beta1.quotas.budget_use import BudgetUse
 from apis.meta.errors import Cause
@@ -76,11 +77,11 @@ NO_NEXT_STEPS: Final = NextSteps()
 class _QuotaMetric:
     """Identifies one metric of one quota.
 
-    `quota` is the quota's namespace and name, and `name` is the metric's name as written in the quota.
+    `name` is the metric's name as written in the quota.
     Amounts of the metric are displayed in `format`.
     """
 
-    quota: tuple[str, str]
+    quota: QuotaRef
     name: str
     format: Format
 
@@ -91,7 +92,7 @@ class _QuotaMetric:
 
     @property
     def field(self) -> str:
-        return f"{'/'.join(self.quota)}[{self.name}]"
+        return f"{self.quota}[{self.name}]"
 
     def _pairs(self, currency: str = "", **nanos: int) -> str:
         pairs = ",".join(f"{key}={text_of(amount, self.format)}" for key, amount in nanos.items())
@@ -187,7 +188,7 @@ Shortage = ExceededLimit | ExhaustedBudget | TooFastForBudget
 
 def exceeded_claim_bound(requested: int, used: int, limited: int) -> ExceededLimit:
     """Returns the maximum number of a namespace's claims as an exceeded limit whose quota has no name."""
-    return ExceededLimit(("", ""), CLAIM_COUNT, "DecimalSI", NANOS * requested, NANOS * used, NANOS * limited)
+    return ExceededLimit(QuotaRef("", ""), CLAIM_COUNT, "DecimalSI", NANOS * requested, NANOS * used, NANOS * limited)
 
 
 def is_claim_bound(cause: Mapping[str, Any]) -> bool:
@@ -221,7 +222,7 @@ def _parse(cause: Mapping[str, Any]) -> Iterator[Shortage]:
     field = _FIELD.fullmatch(text_at(cause, "field"))
     if field is None:
         return
-    quota = (field[1], field[2])
+    quota = QuotaRef(field[1], field[2])
     name = field[3]
     pairs = dict(pair.partition("=")[::2] for pair in text_at(cause, "message").split(","))
     next_steps = NextSteps(pairs.get("requestable") == "true", unquote(pairs.get("contact", "")))
@@ -255,11 +256,11 @@ def refusal_message(shortages: Sequence[Shortage], objections: Sequence[str] = (
     """
     if mistakes := [shortage for shortage in shortages if isinstance(shortage, TooFastForBudget)]:
         lasting = (text for text in objections if not text.startswith(WORTH_A_RETRY))
-        return "; ".join([*(f"{mistake} (quota {'/'.join(mistake.quota)})" for mistake in mistakes), *lasting])
+        return "; ".join([*(f"{mistake} (quota {mistake.quota})" for mistake in mistakes), *lasting])
     quotas = sorted({shortage.quota for shortage in shortages})
     parts = [_quota_message([shortage for shortage in shortages if shortage.quota == quota]) for quota in quotas]
     if parts:
-        named = ", ".join(map("/".join, quotas))
+        named = ", ".join(map(str, quotas))
         parts[-1] += f" (quota{'s' if len(quotas) > 1 else ''} {named})"
     steps = dict.fromkeys(
         _next_step(shortage)
@@ -276,11 +277,11 @@ def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
     ways = ["use `kubectl quota request`"] if next_steps.requestable else []
     if next_steps.contact:
         ways.append(f"contact {go_quote(next_steps.contact)}")
-    return " or ".join(ways) or f"ask the owner of {shortage.quota[1]}"
+    return " or ".join(ways) or f"ask the owner of {shortage.quota.name}"
 
 
 def _quota_message(shortages: Sequence[Shortage]) -> str:
-    name = shortages[0].quota[1]
+    name = shortages[0].quota.name
     budgets = [str(shortage) for shortage in shortages if isinstance(shortage, ExhaustedBudget)]
     if rows := [shortage.row() for shortage in shortages if isinstance(shortage, ExceededLimit)]:
         money = [limit for limit in shortages if isinstance(limit, ExceededLimit) and limit.name == COST]

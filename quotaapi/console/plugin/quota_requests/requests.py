@@ -9,6 +9,7 @@ from typing import cast
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import SUPPORTED, canonical_metric, canonical_name, counts_as
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.quotas.quotadecision import DENY, GRANT
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
@@ -27,7 +28,6 @@ from quotaapi.console.plugin.quota_requests.confirmation import confirm
 from quotaapi.console.plugin.scope import Choice, namespace_filter, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.readers.quota_reader import QuotaKey
 from quotaapi.console.text.names import full_name, metric_word, quota_name_of
 from quotaapi.kube.errors import Forbidden, NotFound
 
@@ -96,7 +96,7 @@ def _full_name(word: str, metrics: Iterable[str]) -> str:
     return matches[0] if len(matches) == 1 else word
 
 
-def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> None:
+def check_names(quota: QuotaRef, terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> None:
     """Checks the names of the quota and the metrics in a new quota request.
 
     The quota must apply to the namespace, and must have a limit or budget for each metric. Otherwise this
@@ -111,7 +111,7 @@ def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[RawAppliedQuota
             if canonical_metric(metric) is None:
                 raise ConsoleError(f"{metric} is not a metric.{suggestion(metric, map(metric_word, SUPPORTED))}")
         return
-    name = "/".join(quota)
+    name = str(quota)
     by_name = {quota_name_of(candidate): candidate for candidate in applied}
     if name not in by_name:
         hint = suggestion(name, by_name) or " Choose your namespace with -n NAMESPACE."
@@ -134,7 +134,7 @@ def check_names(quota: QuotaKey, terms: Terms, applied: Sequence[RawAppliedQuota
     _require(terms.budget, budgets, f"{name} has no budget for")
 
 
-def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> QuotaKey:
+def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> QuotaRef:
     """Chooses the quota for a quota request when the user hasn't named one.
 
     `applied` are the namespace's AppliedQuotas. If several of them could grant the terms, the one with the
@@ -156,13 +156,13 @@ def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> Qu
     return quota_of(candidates[0])
 
 
-def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaKey]:
+def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaRef]:
     """Returns the quotas that have the least headroom for any of the limits or budgets in `terms`.
 
     For example, if `terms` asks for CPUs and memory, the result has the quota with the fewest CPUs left and
     the quota with the least memory left. If quotas are tied, all of them are included.
     """
-    headroom = defaultdict[tuple[str, str], dict[QuotaKey, int]](dict)
+    headroom = defaultdict[tuple[str, str], dict[QuotaRef, int]](dict)
     for limit in applied_limits(quotas):
         if limit.metric in terms.metrics:
             headroom["limit", limit.metric][quota_of(limit.quota)] = limit.left_nanos
@@ -172,7 +172,7 @@ def _tightest(terms: Terms, quotas: Sequence[RawAppliedQuota]) -> set[QuotaKey]:
     return {key for by_quota in headroom.values() for key, nanos in by_quota.items() if nanos == min(by_quota.values())}
 
 
-async def ask(session: Session, name: str, quota: QuotaKey | None, terms: Terms, reason: str) -> Object:
+async def ask(session: Session, name: str, quota: QuotaRef | None, terms: Terms, reason: str) -> Object:
     """Creates a QuotaRequest. Without a `quota`, it chooses one with `default_quota`. Raises KubeError."""
     # Other commands print an example of this one with the placeholders NAME and TEXT, which users may paste
     # unchanged.
@@ -215,7 +215,7 @@ async def read_requests(
 
 
 async def approve(
-    session: Session, name: str, terms: Terms, *, uid: str, message: str, yes: bool, quota: QuotaKey | None = None
+    session: Session, name: str, terms: Terms, *, uid: str, message: str, yes: bool, quota: QuotaRef | None = None
 ) -> RawQuotaRequest:
     """Shows a QuotaRequest, asks for confirmation, and grants it.
 
@@ -248,7 +248,7 @@ async def deny(session: Session, name: str, *, uid: str, message: str) -> RawQuo
         raise
 
 
-async def _find(session: Session, name: str, quota: QuotaKey | None) -> Object | None:
+async def _find(session: Session, name: str, quota: QuotaRef | None) -> Object | None:
     """Looks up a QuotaRequest by name. Raises KubeError.
 
     If `quota` is given, the request is taken from that quota's subresource `requests`. Otherwise it is read directly.

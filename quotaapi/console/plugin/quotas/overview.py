@@ -6,6 +6,7 @@ from typing import Final, cast
 
 from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
@@ -25,7 +26,7 @@ from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import read_trees
 from quotaapi.console.readers.usage_reports import read_currency
 from quotaapi.console.text.display import only_warns, unenforced
-from quotaapi.console.text.names import full_name, namespace_and_name, quota_name_of
+from quotaapi.console.text.names import full_name, quota_name_of
 
 _NAMED_QUOTAS: Final = 3
 """The maximum number of quotas to name in a warning. Any others are only counted."""
@@ -125,13 +126,12 @@ async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[Q
     warn_of_unread(quotas, applied)
     currency = currency_of(*(found[0] for found in applied.values() if found))
     if not currency and any(COST in limited_metrics(quota["spec"]) for quota in quotas):
-        currency = await read_currency(session, namespace_and_name(quotas[0]))
-    by_quota = defaultdict[quota_reader.QuotaKey, list[RawQuotaRequest]](list)
+        currency = await read_currency(session, QuotaRef.to(quotas[0]))
+    by_quota = defaultdict[QuotaRef, list[RawQuotaRequest]](list)
     for request in requests:
         by_quota[quota_of(request)].append(request)
     return [
-        QuotaSummary(quota, applied.get(namespace_and_name(quota)), by_quota[namespace_and_name(quota)], currency)
-        for quota in quotas
+        QuotaSummary(quota, applied.get(QuotaRef.to(quota)), by_quota[QuotaRef.to(quota)], currency) for quota in quotas
     ]
 
 

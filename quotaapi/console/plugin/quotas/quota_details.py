@@ -4,6 +4,7 @@ from datetime import datetime
 from typing import cast
 
 from apis.garden.v1beta1.common.fields import quota_of, some_names
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, WhenSpent, when_spent_of
 from apis.garden.v1beta1.quotas.enforcement import enforcement_of
@@ -28,7 +29,7 @@ from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import read_trees
-from quotaapi.console.text.names import metric_word, namespace_and_name
+from quotaapi.console.text.names import metric_word
 from quotaapi.kube.errors import Forbidden
 
 _SCOPES: dict[str, str] = {
@@ -52,12 +53,12 @@ async def find(session: Session, namespace: str, name: str) -> RawAnyQuota:
     """
     listed = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
     applied = {quota_of(quota): quota for quota in listed}
-    key = (namespace, name)
+    key = QuotaRef(namespace, name)
     if not namespace:
-        known = {*applied, *map(namespace_and_name, await quota_reader.own_quotas(session))}
-        named = known & {(session.namespace, name)} or {other for other in known if other[1] == name}
+        known = {*applied, *map(QuotaRef.to, await quota_reader.own_quotas(session))}
+        named = known & {QuotaRef(session.namespace, name)} or {other for other in known if other.name == name}
         if len(named) != 1:
-            hint = suggestion(name, map("/".join, named or known)) or f" {elsewhere(session)}"
+            hint = suggestion(name, map(str, named or known)) or f" {elsewhere(session)}"
             count = "are several quotas" if named else "is no quota"
             raise ConsoleError(f"There {count} named {name} for {place(session)}.{hint}")
         (key,) = named
@@ -84,7 +85,7 @@ async def describe(session: Session, view: View, quota: RawAnyQuota) -> None:
         currency = summary.currency
         requests = list(summary.requests)
         enforced = enforcement_of(quota, is_bound=None if summary.applied is None else bool(summary.applied))
-        _print_facts(view, namespace_and_name(quota), quota, _namespaces(view, summary), enforced)
+        _print_facts(view, QuotaRef.to(quota), quota, _namespaces(view, summary), enforced)
         print_quota(view, summary)
         _print_namespace_budgets(view, summary, session.clock())
         for tree in await read_trees(session, [quota]):
@@ -121,16 +122,14 @@ def _namespaces(view: View, summary: QuotaSummary) -> str:
     return some_names(names, _MAX_NAMESPACES if view.is_terminal else len(names))
 
 
-def _print_facts(
-    view: View, key: tuple[str, str], quota: RawAnyQuota, namespaces: str, enforced: Object | None
-) -> None:
+def _print_facts(view: View, key: QuotaRef, quota: RawAnyQuota, namespaces: str, enforced: Object | None) -> None:
     spec = quota["spec"]
     selector = selector_of(quota)
     fields = {
-        "Name": "/".join(key),
+        "Name": str(key),
         "Status": "Terminating" if is_terminating(quota) else "",
         "Scope": f"{spec['scope']} ({_SCOPES[spec['scope']]})",
-        "Parent": "/".join(parent_of(quota) or ()),
+        "Parent": str(parent_of(quota) or ""),
         "Selector": "" if selector is None else str(LabelSelector.of_object(selector)) or "<all>",
         "Namespaces": namespaces,
         "Machine types": ", ".join(spec.get("machineTypes", ())),

@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
@@ -66,7 +67,7 @@ def print_remaining(
         if sentences:
             view.remark("\n".join(["", *dict.fromkeys(sentences)]))
         return
-    budgeted: set[tuple[str, str]] = set()
+    budgeted: set[QuotaRef] = set()
     for number, answer in enumerate(answers):
         if len(answers) > 1 or answer.closed:
             view.line(("\n" if number else "") + _heading(answer))
@@ -127,7 +128,7 @@ def _heading(answer: Headroom) -> str:
     return f"With the {names}:" if answer.quotas else f"No quota limits the {names}."
 
 
-def _print_quotas(view: View, answer: Headroom, budgeted: set[tuple[str, str]]) -> None:
+def _print_quotas(view: View, answer: Headroom, budgeted: set[QuotaRef]) -> None:
     """Prints limits and budgets, grouped by quota.
 
     Each quota's budgets should appear only once, even over several calls. So they are skipped if the quota is

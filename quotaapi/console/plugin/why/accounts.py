@@ -11,6 +11,7 @@ from admission.meter_pricing.pod_resources import amounts
 from admission.quota.model.usage import QuotaLimit
 from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
 from apis.garden.v1beta1.common.metric_names import canonical_name, format_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import limited_metrics
@@ -58,7 +59,7 @@ def _account_of(quota: RawAnyQuota, *, is_applied: bool) -> Account:
     limits = applied_limits([quota])
     is_unused = not (is_applied or is_shared(quota))
     return Account(
-        quota_of(quota) if is_applied else (own_namespace(quota), name_of(quota)),
+        quota_of(quota) if is_applied else QuotaRef(own_namespace(quota), name_of(quota)),
         [QuotaLimit(limit.name, limit.metric, Nanos(limit.limit.nanos), limit.limit.format) for limit in limits],
         {} if is_unused else {limit.metric: Nanos(limit.used_nanos) for limit in limits},
         limited_metrics(quota["spec"]),
@@ -164,7 +165,7 @@ async def _resource_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> 
             verdict.unchecked.append(f"ResourceQuota/{name_of(quota)} hasn't counted the existing objects yet.")
         limits = [QuotaLimit(name, _metric(name), nanos, format_of(_metric(name))) for name, nanos in hard.items()]
         account = Account(
-            (namespace, name_of(quota)),
+            QuotaRef(namespace, name_of(quota)),
             limits,
             {_metric(name): nanos for name, nanos in used.items()},
             [limit.metric for limit in limits],

@@ -5,6 +5,7 @@ from typing import cast
 from admission.quota.model.usage import decode, difference
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, canonical_name
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.quotaclaim import binding_of, charged_of
 from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED, objections_of, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
@@ -41,7 +42,7 @@ async def need_of_charged(session: Session, obj: Object) -> Need:
     elif not status["allowed"]:
         need.doubts.append(Doubt(status["reason"]))
     for quota in status.get("quotas", ()):
-        need.bound_quotas.add((quota["namespace"], quota["name"]))
+        need.bound_quotas.add(QuotaRef(quota["namespace"], quota["name"]))
         for name, amounts in quota["metrics"].items():
             need.final[canonical_name(name)] = nanos_of(amounts["requested"])
     if obj["kind"] == "QuotaClaim":

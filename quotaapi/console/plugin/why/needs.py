@@ -11,6 +11,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.meta.types.units import ZERO, Nanos, Sums
 from apis.meta.values import Object
 
@@ -64,7 +65,7 @@ class Need:
     """The metrics that its new pods and claims ask for, even if old ones release just as much."""
     enforced: set[str] = field(default_factory=set)
     """The metrics for which the object would be refused, and not just get a warning."""
-    bound_quotas: set[tuple[str, str]] = field(default_factory=set)
+    bound_quotas: set[QuotaRef] = field(default_factory=set)
     """The namespaces and names of the quotas that apply through the binding of a Shoot or a QuotaClaim."""
     causes: list[Object] = field(default_factory=list)
     """The refusals that don't depend on the rest of the file, such as a spent budget, as causes of a Status."""

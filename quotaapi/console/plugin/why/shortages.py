@@ -12,7 +12,7 @@ from quotaapi.console.text.names import metric_word
 
 def shortage_text(shortage: Shortage, prefix: str = "") -> str:
     """Returns a sentence about a limit or budget. `prefix` is put in front of the quota's name."""
-    quota = prefix + "/".join(shortage.quota)
+    quota = prefix + str(shortage.quota)
     if not isinstance(shortage, ExceededLimit):
         return f"{quota}: {shortage}"
     nanos = {"requested": shortage.requested, "used": shortage.used, "hard": shortage.limited}

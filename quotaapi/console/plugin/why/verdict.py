@@ -7,6 +7,7 @@ from typing import Final
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from admission.quota.model.usage import QuotaLimit, Usage, encode
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, DEVICES_OF_CLASS
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import (
     BUDGET_SPENT,
     NO_NEXT_STEPS,
@@ -38,7 +39,7 @@ class Account:
     budget. If it isn't certain that the limits apply, `condition` says when they do. It follows the word "if".
     """
 
-    quota: tuple[str, str]
+    quota: QuotaRef
     limits: Sequence[QuotaLimit[Nanos]]
     used: Usage
     restricted: Sequence[str]

@@ -232,7 +232,7 @@ def missing_totals(bindings: Iterable[Object], quotas: Sequence[RawQuota], *, ma
     usual: defaultdict[tuple[str, str], Counter[str]] = defaultdict(Counter)
     lacking = []
     for binding in bindings:
-        named = set(map("/".join, quotas_of(binding)))
+        named = set(map(str, quotas_of(binding)))
         usual[secret_of(binding)].update(named & totals)
         # A quota that the user can't see might be the account's total.
         if named <= known - totals and not is_terminating(binding):

@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import BY_WORKLOAD, LABEL_PREFIX, OBJECT_LABEL_PREFIX, Groupings
 from apis.garden.v1beta1.reports.parameters import is_label_filter
 from apis.garden.v1beta1.reports.usagereport import is_group
@@ -86,9 +87,8 @@ class Filters:
         return self.given.get("within", "")
 
     @property
-    def quota_key(self) -> tuple[str, str] | None:
-        namespace, _, name = self.quota.partition("/")
-        return (namespace, name) if name else None
+    def quota_ref(self) -> QuotaRef | None:
+        return QuotaRef.parse(self.quota) if self.quota else None
 
     def link(self, **changes: str | None) -> str:
         """Returns the view's URL with some query parameters changed. A value of None removes the parameter."""

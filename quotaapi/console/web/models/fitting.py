@@ -13,6 +13,7 @@ from typing import Any, Final, cast
 from apis.garden.v1beta1.common.amounts import exact_text, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST, format_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.quotas.refusal_causes import TooFastForBudget, refusal_message, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
@@ -78,11 +79,11 @@ def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[
 
     All amounts come from the review. `applied` is only used to look up whom to contact about each quota.
     """
-    specs: dict[tuple[str, str], Any] = {quota_of(quota): quota["spec"] for quota in applied}
+    specs: dict[QuotaRef, Any] = {quota_of(quota): quota["spec"] for quota in applied}
     found = []
     for reviewed in review.get("quotas", ()):
         reference = {"namespace": reviewed["namespace"], "name": reviewed["name"]}
-        spec = specs.get((reviewed["namespace"], reviewed["name"]), {})
+        spec = specs.get(QuotaRef(reviewed["namespace"], reviewed["name"]), {})
         quota = {"spec": spec | {"quotaRef": reference, "scope": reviewed["scope"]}}
         metrics = reviewed["metrics"]
         status = {key: {name: metrics[name][key] for name in metrics} for key in ("hard", "used")}
@@ -98,7 +99,7 @@ def headroom_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> He
 
     They are picked from `applied`. The Headroom has no `limits`.
     """
-    charged = {(quota["namespace"], quota["name"]) for quota in review.get("quotas", ())}
+    charged = {QuotaRef(quota["namespace"], quota["name"]) for quota in review.get("quotas", ())}
     return Headroom((), [quota for quota in applied if quota_of(quota) in charged], ())
 
 

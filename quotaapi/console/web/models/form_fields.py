@@ -15,6 +15,7 @@ from typing import Final
 from apis.garden.v1beta1.common.amounts import decimal_text, parsed_nanos, readable
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.common.metric_names import COST, METRICS, canonical_name
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.meta.types.names import MAX_SUBDOMAIN, dns1123_subdomain
@@ -106,10 +107,10 @@ def _keep_notation(amounts: dict[str, str], stored: Mapping[str, str]) -> None:
             amounts[name] = stored[name]
 
 
-def parent_in(form: Form) -> tuple[str, str] | None:
+def parent_in(form: Form) -> QuotaRef | None:
     """Returns the namespace and name of the parent quota in the form, or None unless the field contains both."""
     namespace, _, name = form.get(PARENT, "").partition("/")
-    return None if dns1123_subdomain(namespace) or dns1123_subdomain(name) else (namespace, name)
+    return None if dns1123_subdomain(namespace) or dns1123_subdomain(name) else QuotaRef(namespace, name)
 
 
 def selector_text(spec: ReadOnlyObject) -> str:
@@ -159,7 +160,7 @@ def quota_form(spec: ReadOnlyObject, offered: Container[str] = ()) -> dict[str, 
         form[_MACHINE_TYPES] = ", ".join(name for name in types if name not in offered) if types else ","
     if "namespaceSelector" in spec:
         form[_SELECTOR] = selector_text(spec)
-        form[PARENT] = "/".join(parent_of({"spec": spec}) or ())
+        form[PARENT] = str(parent_of({"spec": spec}) or "")
     return form | _metric_fields(spec.get("metrics", {}), "spec.") | budget_form(spec)
 
 

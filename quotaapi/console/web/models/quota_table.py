@@ -65,7 +65,7 @@ class QuotaRow:
 
     @property
     def parent(self) -> str:
-        return "/".join(parent_of(self.quota) or ()) if self.quota else ""
+        return str(parent_of(self.quota) or "") if self.quota else ""
 
 
 def quota_table(

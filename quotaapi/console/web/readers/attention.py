@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import cast
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
 from apis.garden.v1beta1.quotas.appliedquota import with_currency
 from apis.garden.v1beta1.wire.meter import RawMeter
@@ -23,7 +24,7 @@ from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.readers.refusals import Refusal, RefusalQuery, read_refusals
 from quotaapi.console.readers.usage_reports import UsageQuery
-from quotaapi.console.text.names import full_name, namespace_and_name
+from quotaapi.console.text.names import full_name
 from quotaapi.console.web.models import attention
 from quotaapi.console.web.models.attention import MAX_LISTED, Item, Topic
 from quotaapi.console.web.readers.enforcement import MAX_REFUSALS, metered_clusters
@@ -69,7 +70,7 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     evictions = await read_evictions(visit, [quota for quota in quotas if full_name(quota) in short])
     pending = {row.name: row.pending for row in overview.rows}
     requests = await quota_reader.requests_for(visit, overview.own) or []
-    scopes = (UsageQuery(quota=namespace_and_name(quota)) for quota in quotas)
+    scopes = (UsageQuery(quota=QuotaRef.to(quota)) for quota in quotas)
     expiring = await _expiring(visit, scopes if only_own else [UsageQuery()])
     may_bind = await visit.may("create", "secretbindings")
     clusters = await metered_clusters(visit)

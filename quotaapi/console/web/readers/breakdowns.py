@@ -102,4 +102,4 @@ async def whole_bills(visit: Visit, namespace: str) -> list[str]:
     if visit.everywhere or not namespace:
         return []
     applied = await if_allowed(visit.items("appliedquotas", namespace)) or ()
-    return ["/".join(key) for key in map(quota_of, applied) if await visit.may("get", "quotas/bill", *key)]
+    return [str(key) for key in map(quota_of, applied) if await visit.may("get", "quotas/bill", *key)]

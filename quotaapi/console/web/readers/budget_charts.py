@@ -6,11 +6,11 @@ from datetime import timedelta
 
 from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from quotaapi.console.client.calls import if_readable
 from quotaapi.console.model.limits import AppliedBudget
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers.bills import BillQuery, read_bill
-from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web.models.budget_chart import BudgetChart, budget_chart
 from quotaapi.console.web.visit import Visit
 
@@ -30,7 +30,7 @@ async def _chart(visit: Visit, budget: AppliedBudget, namespace: str) -> BudgetC
     is_applied = "quotaRef" in budget.quota["spec"]
     query = BillQuery(
         DayRange(period[0] if period else today - timedelta(KEPT_DAYS), today),
-        quota=quota_of(budget.quota) if is_applied else namespace_and_name(budget.quota),
+        quota=quota_of(budget.quota) if is_applied else QuotaRef.to(budget.quota),
         namespace=budget.namespace,
         metrics=(budget.metric,),
         only_totals=True,

@@ -13,6 +13,7 @@ from datetime import date, timedelta
 from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, canonical_metric, canonical_name
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.quotas.budget import period_of as budget_period
 from apis.garden.v1beta1.quotas.quota_fields import Scope
@@ -26,7 +27,7 @@ from quotaapi.console.model.headroom import bindings_of
 from quotaapi.console.model.limits import hard_limits
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers.bills import BillQuery, read_bill, scope_of
-from quotaapi.console.text.names import namespace_and_name, quota_name_of
+from quotaapi.console.text.names import quota_name_of
 from quotaapi.console.web.models.history import Chart, ChartLine, History, chart, daily_totals
 from quotaapi.console.web.readers import consumers
 from quotaapi.console.web.visit import Visit
@@ -57,7 +58,7 @@ async def of_quota(visit: Visit, quota: RawQuota, *, only_total: bool) -> Histor
     """
     spec = quota["spec"]
     days = _recent_days(visit.clock().date())
-    query = BillQuery(days, quota=namespace_and_name(quota), by_day=not only_total, only_totals=only_total)
+    query = BillQuery(days, quota=QuotaRef.to(quota), by_day=not only_total, only_totals=only_total)
     bill = await if_readable(read_bill(visit, query, past=True))
     if bill is None:
         return None

@@ -92,7 +92,7 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
         now=now,
         own=own,
         departments=departments,
-        divisible=sorted(set(map("/".join, await quota_reader.divisible_quotas(visit))) - listed.keys()),
+        divisible=sorted(set(map(str, await quota_reader.divisible_quotas(visit))) - listed.keys()),
         rows=[row for row in rows if row.name or (not only_own and (row.used or row.spent))],
         choices=bills,
         bill=bill,

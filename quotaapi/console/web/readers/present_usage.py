@@ -5,18 +5,18 @@ The views that show limits display this breakdown.
 
 from collections.abc import Sequence
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.reports.groupings import LABEL_PREFIX
 from apis.meta.types.names import label_key, label_value
 from quotaapi.console.client.calls import if_readable
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
-from quotaapi.console.readers.quota_reader import QuotaKey
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
 from quotaapi.console.web.models.form_fields import parent_in
 from quotaapi.console.web.visit import Visit
 
 
-async def of_quota(visit: Visit, quota: QuotaKey, *, only_total: bool = False) -> UsageReport | None:
+async def of_quota(visit: Visit, quota: QuotaRef, *, only_total: bool = False) -> UsageReport | None:
     """Returns the current usage of all of a quota's namespaces, or None if the user may not read it."""
     usage = await if_readable(read_usage(visit, UsageQuery(quota=quota, limit=1 if only_total else 0)))
     return None if usage is None or usage.namespace else usage
@@ -37,7 +37,7 @@ async def for_form(visit: Visit) -> Sequence[UsageRow] | None:
     """
     is_shared = visit.form.get("spec.scope") != Scope.PROJECT
     if visit.name:
-        usage = await of_quota(visit, (visit.namespace, visit.name), only_total=is_shared)
+        usage = await of_quota(visit, QuotaRef(visit.namespace, visit.name), only_total=is_shared)
         if usage is None:
             return None
         return [usage.total] if is_shared else usage.rows

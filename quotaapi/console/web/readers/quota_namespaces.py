@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
@@ -19,7 +20,6 @@ from quotaapi.console.model.limits import applied_limits, is_shared
 from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
-from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web.models.selections import needs_all_its_labels, selected, unknown_labels
 from quotaapi.console.web.readers import pickers, present_usage
 from quotaapi.console.web.visit import Visit
@@ -57,7 +57,7 @@ class QuotaNamespaces:
 
 async def read_namespaces(visit: Visit, quota: RawQuota) -> QuotaNamespaces:
     """Reads the namespaces that the table `namespaces` needs for its order and its search. Raises KubeError."""
-    key = namespace_and_name(quota)
+    key = QuotaRef.to(quota)
     if not is_shared(quota):
         usage = await present_usage.of_quota(visit, key)
     elif usage := await _largest(visit, quota):
@@ -69,7 +69,7 @@ async def _largest(visit: Visit, quota: RawQuota) -> UsageReport | None:
     fullest = max(applied_limits([quota]), key=lambda limit: limit.percent, default=None)
     asked = canonical_metric(visit.query.get("namespaces-sort", "").removeprefix("-"))
     query = UsageQuery(
-        quota=namespace_and_name(quota),
+        quota=QuotaRef.to(quota),
         sort_by=asked or (fullest.metric if fullest else COST),
         limit=MAX_LISTED,
         # The Quota is watched, and changes whenever its usage does.

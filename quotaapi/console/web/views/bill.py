@@ -124,7 +124,7 @@ def _query(visit: Visit, filters: Filters, by: str) -> BillQuery:
     # If no period is selected, the API server's clock determines the current month.
     is_chosen = any(map(visit.query.get, PERIOD_PARAMETERS))
     return BillQuery(
-        quota=filters.quota_key,
+        quota=filters.quota_ref,
         namespace=filters.namespace,
         label=filters.label,
         period=period_of(visit.query, visit.clock().date()) if is_chosen else None,
@@ -140,7 +140,7 @@ async def _read(visit: Visit) -> tuple[Breakdown[Bill], BillQuery, Bill | None]:
     bills = await read_bills(visit, query, past=True)
     found = await breakdowns.choose(visit, filters, bills, BILL.plural)
     # The user's permissions may have narrowed the bill to a quota or to their own namespace.
-    query = replace(query, quota=found.report.quota_key, namespace=found.report.namespace)
+    query = replace(query, quota=found.report.quota_ref, namespace=found.report.namespace)
     invoice = None
     if by == BY_ITEM or (not by and (found.report.subject or filters.label)):
         by_item = await read_bill(visit, replace(query, group_by=BY_ITEM), past=True)

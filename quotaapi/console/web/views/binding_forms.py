@@ -15,6 +15,7 @@ from typing import cast
 
 from aiohttp import web
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_of, secret_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawQuota
@@ -69,8 +70,8 @@ class OwnedAccounts:
         return self.totals[named.most_common(1)[0][0]] if named else None
 
     def totals_in(self, binding: Object) -> list[str]:
-        own = set(map(namespace_and_name, self.totals.values()))
-        return [key[1] for key in quotas_of(binding) if key in own]
+        own = set(map(QuotaRef.to, self.totals.values()))
+        return [key.name for key in quotas_of(binding) if key in own]
 
 
 async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
@@ -104,9 +105,7 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
         with visit.attempt():
             effects = await _bind(visit, quota, known)
     else:
-        usual = Counter(
-            secret_of(binding)[1] for binding in known.bindings if namespace_and_name(quota) in quotas_of(binding)
-        )
+        usual = Counter(secret_of(binding)[1] for binding in known.bindings if QuotaRef.to(quota) in quotas_of(binding))
         visit.form = {
             "total": "on",
             "bindToNamespace": visit.query.get("bindToNamespace", ""),
@@ -133,7 +132,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
     """
     target_namespace = name_in(visit.form, "bindToNamespace")
     secret = name_in(visit.form, "secretRef.name")
-    namespace, name = namespace_and_name(quota)
+    namespace, name = QuotaRef.to(quota)
     wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
     # The form for a new quota couldn't show the spare total, because it didn't know the namespace yet.
     spare = known.spare_total if visit.name and secret not in known.in_use else None
@@ -141,7 +140,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
 
     def lacking(binding: Object) -> list[RawQuota]:
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
-        return [candidate for candidate in wanted if namespace_and_name(candidate) not in quotas_of(binding)]
+        return [candidate for candidate in wanted if QuotaRef.to(candidate) not in quotas_of(binding)]
 
     found = await quota_reader.listed_bindings(visit, target_namespace)
     existing = [
@@ -151,16 +150,14 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
     if changes and visit.form.get("confirm") != _confirmation(visit):
         return [text for binding, added in changes for text in _effects(binding, added)]
     for binding, added in changes:
-        await _set_quotas(visit, binding, [*quotas_of(binding), *map(namespace_and_name, added)])
+        await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, added)])
     if not existing:
         taken = any(other["metadata"]["name"] == secret for other in found)
         binding = new_object(
             "SecretBinding",
             name=f"{secret}-{name_suffix()}" if taken else secret,
             secretRef={"namespace": namespace, "name": secret},
-            quotas=[
-                {"namespace": namespace, "name": namespace_and_name(wanted_quota)[1]} for wanted_quota in lacking({})
-            ],
+            quotas=[{"namespace": namespace, "name": QuotaRef.to(wanted_quota).name} for wanted_quota in lacking({})],
         )
         await visit.call("POST", path_of("secretbindings", target_namespace), binding)
     raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done=bound")
@@ -221,7 +218,7 @@ async def end_access(visit: Visit) -> Screen:
 async def unbind(visit: Visit) -> Screen:
     """Shows the form that removes a quota from a binding, and removes the quota once the user confirms."""
     namespace, kind, name = (visit.query.get(parameter, "") for parameter in ("bindToNamespace", "kind", "binding"))
-    quota = visit.namespace, visit.name
+    quota = QuotaRef(visit.namespace, visit.name)
     found = [
         candidate for candidate in await quota_reader.listed_bindings(visit, namespace) if quota in quotas_of(candidate)
     ]
@@ -245,7 +242,7 @@ async def unbind(visit: Visit) -> Screen:
     )
 
 
-async def _set_quotas(visit: Visit, binding: Object, quotas: Iterable[tuple[str, str]]) -> None:
+async def _set_quotas(visit: Visit, binding: Object, quotas: Iterable[QuotaRef]) -> None:
     metadata = binding["metadata"]
     patch = {
         "metadata": {"resourceVersion": metadata["resourceVersion"]},

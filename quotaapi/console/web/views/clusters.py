@@ -90,7 +90,7 @@ async def detail(visit: Visit) -> Screen:
         comparisons=compared(cluster, inside, visit.currency),
         objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
         quotas=quotas,
-        readable=[key for key in map(quota_of, quotas) if await visit.may("list", "quotas", key[0])],
+        readable=[key for key in map(quota_of, quotas) if await visit.may("list", "quotas", key.namespace)],
         may_extend=await visit.may("patch", "shoots", namespace, name),
     )
 

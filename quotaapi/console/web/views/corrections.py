@@ -18,6 +18,7 @@ from aiohttp import web
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.correction import CORRECTION, DATE_FORMS, days_of
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.meta.encoding import codec
@@ -142,7 +143,7 @@ async def _require_one_meaning(visit: Visit, bill: Bill) -> None:
     for quota in await _billed_quotas(visit, bill.period):
         owner, _, name = quota.partition("/")
         if name == bill.namespace:
-            of_quota = await read_bill(visit, BillQuery(bill.period, quota=(owner, name)))
+            of_quota = await read_bill(visit, BillQuery(bill.period, quota=QuotaRef(owner, name)))
             if any(row.name != name for row in of_quota.listed_rows):
                 visit.form["more.onlyNamespace"] = ""
                 raise _wrong_name(
@@ -161,8 +162,7 @@ async def _quota_bill(visit: Visit, name: str, days: DayRange) -> Bill:
         raise _wrong_name(f"No namespace or quota named {name} is on the bill for {visit.form['spec.date']}.{advice}")
     if len(matches) > 1:
         raise _wrong_name(f"Several quotas have that name. Enter one as NAMESPACE/NAME, such as {matches[0]}.")
-    namespace, _, name = matches[0].partition("/")
-    return await read_bill(visit, BillQuery(days, quota=(namespace, name)))
+    return await read_bill(visit, BillQuery(days, quota=QuotaRef.parse(matches[0])))
 
 
 async def _require_whole_namespaces(visit: Visit, bill: Bill) -> None:
@@ -171,7 +171,7 @@ async def _require_whole_namespaces(visit: Visit, bill: Bill) -> None:
     everything = await read_bill(visit, BillQuery(bill.period))
     spent = {row.name: row.spent.get(metric, 0) for row in everything.rows if not row.correction}
     # Today's spending grows between two reads, so the quota's share has to be read last.
-    shares = await read_bill(visit, BillQuery(bill.period, quota=bill.quota_key))
+    shares = await read_bill(visit, BillQuery(bill.period, quota=bill.quota_ref))
     for row in shares.listed_rows:
         if not row.correction and row.spent.get(metric, 0) < spent.get(row.name, 0):
             raise _wrong_name(f"{row.name} also spent outside {bill.quota}. Credit each namespace separately.")

@@ -54,7 +54,7 @@ async def breakdown(visit: Visit) -> Screen:
         return await start.choose(visit)
     filters = Filters.parse("/usage", visit.query)
     by = visit.query.get("by", "")
-    query = UsageQuery(quota=filters.quota_key, namespace=filters.namespace, label=filters.label)
+    query = UsageQuery(quota=filters.quota_ref, namespace=filters.namespace, label=filters.label)
     if by and not Groupings.OBJECTS.has(by):
         # The server refuses an unknown grouping, and one that doesn't go with `within`.
         query = replace(query, group_by=by, within=filters.within)

@@ -12,6 +12,7 @@ from typing import cast
 from aiohttp import web
 
 from apis.garden.v1beta1.common.fields import Action, action_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, EVICT
 from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
@@ -23,7 +24,6 @@ from quotaapi.console.model.fullness import in_use, of_quota
 from quotaapi.console.model.limits import AppliedBudget
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import read_tree
-from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models import selections
 from quotaapi.console.web.models.budget_fields import OTHER_BUDGET, budget_hints
@@ -52,12 +52,12 @@ async def create(visit: Visit) -> Screen:
     visit.form.setdefault("spec.scope", "shared")
     if not visit.posted:
         quotas = [quota for quota in await quota_reader.own_quotas(visit) if selector_of(quota) is not None]
-        parents = {"/".join(key) for quota in quotas if (key := parent_of(quota))}
-        parents = parents or set(map("/".join, await quota_reader.divisible_quotas(visit)))
+        parents = {str(key) for quota in quotas if (key := parent_of(quota))}
+        parents = parents or set(map(str, await quota_reader.divisible_quotas(visit)))
         is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
         parent = visit.query.get("parent", min(parents) if is_department_admin else "")
         visit.form[PARENT] = parent
-        siblings = (quota for quota in quotas if "/".join(parent_of(quota) or ()) == parent)
+        siblings = (quota for quota in quotas if str(parent_of(quota) or "") == parent)
         usual = Counter(map(own_namespace, siblings))
         visit.form["metadata.namespace"] = max(usual, key=usual.__getitem__, default="")
     return await _create(visit, selects=True)
@@ -122,7 +122,7 @@ async def _change(visit: Visit, quota: RawQuota) -> list[str]:
     spec = quota_spec(visit.form, quota["spec"])
     write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
     trial = await write(query=confirming.DRY_RUN)
-    in_namespaces = (await quota_reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    in_namespaces = (await quota_reader.namespaces_of(visit, [quota])).get(QuotaRef.to(quota))
     usages = in_namespaces and in_use(in_namespaces)
     effects = [
         *await _selection(visit, quota, trial.body),
@@ -145,7 +145,7 @@ async def _selection(visit: Visit, old: ReadOnlyObject, new: RawQuota) -> list[s
     if selector is None or (selector == before and "preview" not in visit.form):
         return []
     if parent := parent_of(new):
-        return [f"It only applies to namespaces that its parent {'/'.join(parent)} also selects."]
+        return [f"It only applies to namespaces that its parent {parent} also selects."]
     return selections.preview(selector, before, await pickers.namespaces(visit))
 
 
@@ -164,7 +164,7 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
     namespace = visit.form.get("metadata.namespace", "")
     quotas = await quota_reader.own_quotas(visit)
     parents = {*filter(None, map(parent_of, quotas)), *await quota_reader.divisible_quotas(visit)}
-    parents.update(namespace_and_name(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SHARED)
+    parents.update(QuotaRef.to(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SHARED)
     return Screen(
         "quota_form",
         selects=selects,
@@ -177,7 +177,7 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
         machine_types=_machine_types(offers),
         namespaces=sorted(namespaces),
         labels=selections.common_labels(namespaces),
-        parents=sorted(map("/".join, parents - {(visit.namespace, visit.name)})),
+        parents=sorted(map(str, parents - {QuotaRef(visit.namespace, visit.name)})),
         parent_limits=parent_limits,
         accounts=await binding_forms.accounts(visit, namespace) if may_bind else None,
         may_select=await visit.may("update", "quotas"),
@@ -193,7 +193,7 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
 async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
     """Returns the budgets of the quota named in the URL, with their spending so far."""
     quota = cast("RawQuota", await visit.named("quotas"))
-    usages = (await quota_reader.namespaces_of(visit, [quota])).get(namespace_and_name(quota))
+    usages = (await quota_reader.namespaces_of(visit, [quota])).get(QuotaRef.to(quota))
     return of_quota(quota, usages, visit.clock(), visit.currency).budgets
 
 

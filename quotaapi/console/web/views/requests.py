@@ -8,6 +8,7 @@ from aiohttp import web
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.quotas.quotadecision import GRANT
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
@@ -20,7 +21,7 @@ from quotaapi.console.model.grant_effects import companions, increases, more_tex
 from quotaapi.console.model.headroom import headroom_by_binding, quota_to_request
 from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable, is_shared
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.text.names import metric_word, namespace_and_name, quota_name_of
+from quotaapi.console.text.names import metric_word, quota_name_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.fitting import lacking
 from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form
@@ -209,7 +210,7 @@ async def _readable_request(visit: Visit) -> RawQuotaRequest:
     try:
         return cast("RawQuotaRequest", await visit.named("quotarequests"))
     except Forbidden:
-        own = map(namespace_and_name, await quota_reader.own_quotas(visit))
+        own = map(QuotaRef.to, await quota_reader.own_quotas(visit))
         quotas = sorted({*own, *await quota_reader.divisible_quotas(visit)})
         for request in await quota_reader.requests_of_quotas(visit, quotas, visit.namespace) or ():
             if request["metadata"]["name"] == visit.name:

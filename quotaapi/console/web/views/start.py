@@ -106,6 +106,6 @@ async def _own_namespaces(visit: Visit) -> list[str]:
     user may list them.
     """
     requests = await if_allowed(visit.items("quotarequests")) or ()
-    names = [*(quota_of(request)[0] for request in requests), *(await pickers.namespaces(visit) or ())]
+    names = [*(quota_of(request).namespace for request in requests), *(await pickers.namespaces(visit) or ())]
     tried = list(dict.fromkeys(names))[:_MAX_TRIED]
     return sorted([name for name in tried if await has_rights(visit, name)])

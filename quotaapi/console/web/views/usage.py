@@ -6,6 +6,7 @@ from typing import cast
 from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_of
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.budget import limited_metrics
@@ -27,7 +28,6 @@ from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.readers.refusals import RefusalQuery
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.text.display import missing_quotas
-from quotaapi.console.text.names import namespace_and_name
 from quotaapi.console.web.models.columns import charged_columns, first_order, largest_by
 from quotaapi.console.web.models.detail_columns import namespace_columns
 from quotaapi.console.web.models.object_columns import BINDING_COLUMNS
@@ -57,7 +57,7 @@ async def quota_detail(visit: Visit) -> Screen:
     enforced = enforcement_of(quota, is_bound=None if bindings is None else bool(bindings))
     requests = await quota_reader.requests_for(visit, [quota])
     fullness = of_quota(quota, found.applied, now, visit.currency)
-    scope = UsageQuery(quota=namespace_and_name(quota), sort_by=largest_by(visit.query, "objects"))
+    scope = UsageQuery(quota=QuotaRef.to(quota), sort_by=largest_by(visit.query, "objects"))
     charged = await object_reader.charged(visit, scope) if found.usage and not found.is_large else None
     selected, unknown_labels = await read_selection(visit, quota, found)
     trees = await read_trees(visit, [quota])
@@ -74,7 +74,7 @@ async def quota_detail(visit: Visit) -> Screen:
         enforced=enforced or {"status": "Unknown", "message": ""},
         in_use=found.usage.total if found.usage and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
-        refusals=await enforcement.refusals(visit, RefusalQuery(quota=namespace_and_name(quota))),
+        refusals=await enforcement.refusals(visit, RefusalQuery(quota=QuotaRef.to(quota))),
         evictions=await enforcement.evictions(visit, [quota], namespace=True),
         history=await charts.of_quota(visit, quota, only_total=found.is_large),
         namespaces=None if found.applied is None else _namespaces(visit, fullness, found),
@@ -95,7 +95,7 @@ async def _readable_quota(visit: Visit) -> RawQuota:
     try:
         return cast("RawQuota", await visit.named("quotas"))
     except Forbidden:
-        if quota := await quota_reader.quota_in_report(visit, (visit.namespace, visit.name)):
+        if quota := await quota_reader.quota_in_report(visit, QuotaRef(visit.namespace, visit.name)):
             return quota
         raise
 
@@ -103,7 +103,7 @@ async def _readable_quota(visit: Visit) -> RawQuota:
 async def _may_divide(visit: Visit, quota: RawQuota) -> bool:
     """Returns whether the user may create child quotas under `quota`."""
     is_divisible = quota["spec"]["scope"] == Scope.SHARED
-    return is_divisible and await visit.may("divide", "quotas", *namespace_and_name(quota))
+    return is_divisible and await visit.may("divide", "quotas", *QuotaRef.to(quota))
 
 
 async def _meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
@@ -146,7 +146,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     clusters = await object_reader.charged(visit, scope, [object_reader.CLUSTERS])
     scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "claims"))
     claims = await object_reader.findable(visit, visit.query.get("claims", ""), scope, object_reader.CLAIMS)
-    quota_namespaces = {quota_of(quota)[0] for quota in applied}
+    quota_namespaces = {quota_of(quota).namespace for quota in applied}
     budgets = tightest_budgets(applied_budgets(applied, visit.clock()))
     present = await present_usage.of_namespace(visit, namespace) if applied else None
     return Screen(

@@ -44,6 +44,7 @@ from apis.garden.storage_keys import (
     parse_month_key,
     resource_prefix,
 )
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
@@ -227,5 +228,4 @@ def _with_books(records: Iterable[Record]) -> list[Record]:
 
 
 def _usage_of(quota: str) -> str:
-    namespace, _, name = quota.partition("/")
-    return usage_name(namespace, name)
+    return usage_name(*QuotaRef.parse(quota))

@@ -12,8 +12,7 @@ from datetime import date, timedelta
 from admission.quota.history.spending_history import KEPT_DAYS
 from admission.quota.model.books import Books
 from admission.quota.model.views import QuotaView
-from apis.garden.storage_keys import object_key
-from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.meta.types.units import ZERO
 from apis.meta.values import Object
@@ -153,7 +152,7 @@ async def _quotas(sources: ReportSources, scope: ReportScope, books: Mapping[str
         quotas.add((scope.quota, scope.quota_uid))
     found: list[QuotaView] = []
     for name, uid in quotas:
-        key = object_key(QUOTA.plural, *name.split("/"))
+        key = QuotaRef.parse(name).key
         record = await sources.reader.get(key, resource_version=0)
         if record is not None and (view := sources.views.quota(record)).uid == uid:
             found.append(view)

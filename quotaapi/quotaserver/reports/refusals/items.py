@@ -6,6 +6,7 @@ from datetime import date
 from admission.quota.history.refusal_records import RecordedCause, Tally
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
@@ -47,8 +48,7 @@ def _cause_fields(cause: RecordedCause, tally: Tally) -> Object:
 
 
 def _quota_field(quota: str) -> Object:
-    namespace, _, name = quota.partition("/")
-    return {"quotaRef": {"namespace": namespace, "name": name}}
+    return {"quotaRef": QuotaRef.parse(quota)._asdict()}
 
 
 def _tally_fields(action: Action, tally: Tally) -> Object:

@@ -15,13 +15,8 @@ from admission.quota.model.books import Owners, OwningQuota
 from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.usage import Usage, decode
 from admission.quota.model.views import QuotaView
-from apis.garden.storage_keys import (
-    namespace_ledgers_prefix,
-    namespace_of_ledger,
-    object_key,
-    resource_prefix,
-    split_object_key,
-)
+from apis.garden.storage_keys import namespace_ledgers_prefix, namespace_of_ledger, resource_prefix, split_object_key
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH, Scope
@@ -99,7 +94,7 @@ def bindings_by_namespace(sources: ReportSources, quota: QuotaView) -> dict[str,
     """Returns the bindings that list a quota."""
     found: dict[str, list[Record]] = {}
     for plural in BINDING_PLURALS.values():
-        for binding in sources.reader.by_index(plural, "quota", f"{quota.namespace}/{quota.name}"):
+        for binding in sources.reader.by_index(plural, "quota", str(quota.ref)):
             found.setdefault(split_object_key(binding.key)[1], []).append(binding)
     return found
 
@@ -120,7 +115,7 @@ async def _quota_records(sources: ReportSources, scope: ReportScope) -> Sequence
 
 async def _tree(sources: ReportSources, scope: ReportScope) -> list[Record]:
     """Returns the scope's quota and its descendants. Each appears once, even if the parents form a cycle."""
-    root = await sources.reader.get(object_key(QUOTA.plural, *scope.quota.split("/")))
+    root = await sources.reader.get(QuotaRef.parse(scope.quota).key)
     if root is None or scope.quota_uid not in ("", sources.views.quota(root).uid):
         return []
     found = {root.key: root}

@@ -18,8 +18,9 @@ from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.usage import Usage, add, decode
 from admission.quota.model.view_cache import ViewCache
-from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.common.metric_names import counts_as
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, shoot_owner
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.meta.values import Object
@@ -85,5 +86,5 @@ async def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[s
     for key in CHARGED_KINDS[SHOOT.plural].bindings(shoot):
         if (binding := await reader.get(key, resource_version=0)) is not None:
             for quota_key in views.binding(binding).quota_keys:
-                accounts.add(f"{namespace}/{usage_name(*split_object_key(quota_key)[1:])}")
+                accounts.add(f"{namespace}/{usage_name(*QuotaRef.of_key(quota_key))}")
     return accounts

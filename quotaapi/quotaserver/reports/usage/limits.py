@@ -52,7 +52,7 @@ def _used(sources: ReportSources, record: Record, quota: QuotaView) -> Usage:
     if quota.scope.has_total:
         return decode(record.header.charge)
     used: Usage = {}
-    for usage in sources.reader.by_index(QUOTA_USAGE.plural, "quota", f"{quota.namespace}/{quota.name}"):
+    for usage in sources.reader.by_index(QUOTA_USAGE.plural, "quota", str(quota.ref)):
         add(used, decode(usage.header.charge))
     return used
 

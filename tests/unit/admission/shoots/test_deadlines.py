@@ -4,11 +4,12 @@ import pytest
 
 from admission.shoots.budget_expiration import deadlines_of, regular_expiration, with_expiration
 from admission.shoots.lifetimes import with_deadlines
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import parse_rfc3339
 
 EARLY, DEADLINE, BETWEEN, REGULAR, LATE = (f"2026-05-0{day}T00:00:00Z" for day in range(1, 6))
-QUOTA = "garden-trial", "quota"
+QUOTA = QuotaRef("garden-trial", "quota")
 
 
 def marked(regular: str | None) -> dict[str, str]:

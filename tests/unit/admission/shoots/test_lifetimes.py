@@ -5,6 +5,7 @@ import pytest
 
 from admission.quota.model.views import QuotaLifetime, lifetime_of
 from admission.shoots.lifetimes import ExpirationDecision, on_create, on_update
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from tests.helpers.objects.admission_examples import a_quota
 
@@ -13,8 +14,8 @@ LATEST = "2019-04-15T12:00:00Z"
 """Creation plus fourteen days."""
 BEYOND = "2019-04-15T12:00:01Z"
 PATH = f"metadata.annotations[{EXPIRATION}]"
-FORTNIGHT = QuotaLifetime(("garden-trial", "fortnight"), 14)
-MONTH = QuotaLifetime(("garden-trial", "month"), 30)
+FORTNIGHT = QuotaLifetime(QuotaRef("garden-trial", "fortnight"), 14)
+MONTH = QuotaLifetime(QuotaRef("garden-trial", "month"), 30)
 
 
 def annotations(expires: str | None = None, began: str | None = None) -> dict[str, str]:
@@ -48,7 +49,7 @@ def beyond(verdict: ExpirationDecision) -> list[str]:
 
 def test_a_quota_without_a_lifetime_lends_no_life() -> None:
     assert lifetime_of(a_quota("a")) is None
-    assert lifetime_of(a_quota("a", days=30)) == QuotaLifetime(("garden-trial", "a"), 30)
+    assert lifetime_of(a_quota("a", days=30)) == QuotaLifetime(QuotaRef("garden-trial", "a"), 30)
 
 
 def test_a_new_shoot_expires_the_shortest_lifetime_after_its_creation() -> None:
@@ -162,4 +163,4 @@ def test_a_creation_time_stays_and_never_moves_forward() -> None:
 
 
 def test_a_lifetime_beyond_the_calendar_ends_with_it() -> None:
-    assert created(QuotaLifetime(("ns", "a"), 10**7)) == expiring("9999-12-31T23:59:59Z")
+    assert created(QuotaLifetime(QuotaRef("ns", "a"), 10**7)) == expiring("9999-12-31T23:59:59Z")

@@ -3,12 +3,13 @@
 from admission.attributes import CreateAttributes
 from admission.quota.model.refusal import exceeded, refusal
 from admission.quota.model.usage import limits_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import Nanos
 from apis.meta.user import ANONYMOUS
 
-QUOTA = ("trial", "share")
+QUOTA = QuotaRef("trial", "share")
 GIB = 2**30 * NANOS
 
 
@@ -39,8 +40,10 @@ def test_a_metric_that_the_quota_does_not_name_is_unlimited() -> None:
 def test_a_refusal_names_every_quota_and_metric_with_a_cause_for_each() -> None:
     used = {"cpu": 8 * NANOS, "memory": 15 * GIB}
     asked = {"cpu": 16 * NANOS, "memory": 10 * GIB, "loadbalancer": NANOS}
-    total = exceeded(("trial", "total"), limits_of({"cpus": "20", "memory": "20Gi", "loadbalancers": "1"}), used, asked)
-    share = exceeded(("trial", "share"), limits_of({"cpu": "10", "memory": "12Gi"}), {}, asked)
+    total = exceeded(
+        QuotaRef("trial", "total"), limits_of({"cpus": "20", "memory": "20Gi", "loadbalancers": "1"}), used, asked
+    )
+    share = exceeded(QuotaRef("trial", "share"), limits_of({"cpu": "10", "memory": "12Gi"}), {}, asked)
 
     error = refusal(creating(), [*total, *share])
 

@@ -4,6 +4,7 @@ import pytest
 
 from admission.quota.model.views import QuotaLifetime
 from admission.shoots.lifetimes import LIFETIMES
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
@@ -256,7 +257,7 @@ def test_a_new_expiration_rests_on_the_lifetimes_that_it_was_checked_against(sim
     charged = simulator.charge(key)
 
     extended = simulator.write(key, a_shoot(machines=2))
-    extended.attributes.relied_on[LIFETIMES] = (QuotaLifetime(("garden-trial", "secret"), 7),)
+    extended.attributes.relied_on[LIFETIMES] = (QuotaLifetime(QuotaRef("garden-trial", "secret"), 7),)
     simulator.run(extended)
     outdated = simulator.write(key, a_shoot(machines=2))
     outdated.attributes.relied_on[LIFETIMES] = ()

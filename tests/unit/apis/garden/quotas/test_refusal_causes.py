@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import (
     ExceededLimit,
     ExhaustedBudget,
@@ -22,7 +23,7 @@ JUNE = datetime(2026, 6, 1, tzinfo=UTC)
 
 _nanos = st.integers(0, 2**62) | st.integers(0, 2**30).map(lambda n: n * 2**20 * NANOS)
 _metric = (
-    st.sampled_from([("a", "b"), ("team-1", "gpu.total")]),
+    st.sampled_from([QuotaRef("a", "b"), QuotaRef("team-1", "gpu.total")]),
     st.sampled_from(["cpus", "memory", "cost", "requests.nvidia.com/gpu", "example.com/cache"]),
     st.sampled_from(["BinarySI", "DecimalSI"]),
 )
@@ -56,8 +57,8 @@ def test_a_refusal_quotes_the_contact_and_gives_its_advice_once() -> None:
     next_steps = NextSteps(requestable=True, contact="Ada\n\x1b[2J")
     gib = 2**30 * NANOS
     shortages = [
-        ExceededLimit(("a", "b"), "requests.memory", "BinarySI", 3 * gib + NANOS, 6 * gib, 8 * gib, next_steps),
-        ExceededLimit(("a", "b"), "pods", "DecimalSI", NANOS, 4 * NANOS, 2 * NANOS, next_steps),
+        ExceededLimit(QuotaRef("a", "b"), "requests.memory", "BinarySI", 3 * gib + NANOS, 6 * gib, 8 * gib, next_steps),
+        ExceededLimit(QuotaRef("a", "b"), "pods", "DecimalSI", NANOS, 4 * NANOS, 2 * NANOS, next_steps),
     ]
 
     message = refusal_message(shortages, with_advice=True)

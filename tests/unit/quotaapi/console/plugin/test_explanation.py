@@ -6,6 +6,7 @@ import pytest
 
 from admission.quota.model.refusal import exceeded
 from admission.quota.model.usage import limits_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object
 from quotaapi.console.plugin.output.view import View
@@ -29,7 +30,9 @@ def reasons(capsys: pytest.CaptureFixture[str], reason: str, *causes: Object) ->
     ],
 )
 def test_an_exceeded_limit_is_one_sentence_in_one_unit(capsys, metric, needs, used, hard, said) -> None:
-    over = exceeded(("lab", "q"), limits_of({metric: hard}), {metric: nanos_of(used)}, {metric: nanos_of(needs)})
+    over = exceeded(
+        QuotaRef("lab", "q"), limits_of({metric: hard}), {metric: nanos_of(used)}, {metric: nanos_of(needs)}
+    )
     causes = [asdict(over[0].cause()), {"reason": "Objection", "message": "too old"}]
 
     assert reasons(capsys, "refused", *causes) == [said, "too old"]

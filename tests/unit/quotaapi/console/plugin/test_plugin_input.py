@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from quotaapi.cli.kubectl_quota.completion import main as complete
 from quotaapi.cli.kubectl_quota.completion import slot_after
@@ -22,7 +23,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.objects.applied_quotas import applied
 
 EXPIRES = datetime(2026, 11, 9, 8, tzinfo=UTC)
-LIFETIME = Bound(("lab", "trial"), datetime(2026, 11, 16, 8, tzinfo=UTC), 14)
+LIFETIME = Bound(QuotaRef("lab", "trial"), datetime(2026, 11, 16, 8, tzinfo=UTC), 14)
 
 
 @pytest.mark.parametrize("command", ["approve", "deny", "extend"])
@@ -76,7 +77,7 @@ def test_a_request_that_cannot_work_says_what_would(quota: str, metric: str, fac
     quotas = [share, applied("total", scope="secret")]
 
     with pytest.raises(ConsoleError) as raised:
-        check_names(("garden-trial", quota), Terms({metric: "1"}), quotas)
+        check_names(QuotaRef("garden-trial", quota), Terms({metric: "1"}), quotas)
 
     assert mentions(str(raised.value), *facts)
 
@@ -104,7 +105,7 @@ def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
 
 def test_a_user_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
     share: Any = applied("share")
-    quota = ("garden-trial", "share")
+    quota = QuotaRef("garden-trial", "share")
     share["spec"] |= {"metrics": {"cost": "10"}, "budget": {"metrics": {"cost": "9", "gpus": "5"}}}
 
     check_names(quota, Terms({"cost": "1"}, {"cost": "1"}), [share])
@@ -137,7 +138,7 @@ def test_extending_never_shortens_what_an_administrator_has_extended(wish: datet
 
 def test_a_spent_budget_is_named_as_the_reason_why_a_cluster_cannot_be_extended() -> None:
     with pytest.raises(ConsoleError, match=r"spent.* --quota lab/trial --budget "):
-        extended("blue/a", EXPIRES, Bound(("lab", "trial"), EXPIRES), None)
+        extended("blue/a", EXPIRES, Bound(QuotaRef("lab", "trial"), EXPIRES), None)
 
 
 @pytest.mark.parametrize(
