@@ -278,3 +278,15 @@ def test_a_namespace_with_a_billing_label_needs_attention_until_it_is_metered(tm
         everything = {"spec": {"namespaceSelector": {"matchLabels": None}}}
         site.api("PATCH", "meters/pods", everything).raise_for_status()
         wait_until(lambda: "forgotten" not in items())
+
+
+def test_a_limit_on_the_gpus_of_shoots_adds_no_second_chart_of_gpus(site) -> None:
+    site.have(a_quota(name="trial", namespace="finance", metrics={"gpu": "0"}))
+    try:
+        page = Reader(site.url, ADMIN)
+    finally:
+        site.api("DELETE", "namespaces/finance/quotas/trial").raise_for_status()
+
+    charted = [parse_qs(urlsplit(link.get("href", "")).query).get("metric") for link in page.select("a")]
+    assert [GPU] in charted
+    assert ["gpu"] not in charted

@@ -86,7 +86,7 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
     if bill and visit.sees_meters:
         # Both reports warn about Meters that aren't ready, which get their own items under "Needs attention".
         warnings.difference_update(bill.warnings)
-    accelerators = [name for name in (*ACCELERATORS, "gpu") if usage and name in usage.units]
+    accelerators = _accelerators(usage) if usage else []
     metric = visit.query.get("metric", "")
     return Overview(
         now=now,
@@ -101,6 +101,15 @@ async def read_overview(visit: Visit, own: Sequence[RawQuota], *, only_own: bool
         usage_chart=await charts.of_total(visit, bill, metric) if bill and metric in accelerators else None,
         warnings=[] if only_own else sorted(warnings),
     )
+
+
+def _accelerators(usage: UsageReport) -> list[str]:
+    """Returns the accelerators that the month's chart offers."""
+    of_pods = [name for name in ACCELERATORS if name in usage.units]
+    # A limit on the GPUs of Shoots, which is often 0, doesn't justify a second button for GPUs.
+    if "gpu" in usage.units and (usage.total.used.get("gpu") or not of_pods):
+        return [*of_pods, "gpu"]
+    return of_pods
 
 
 def _rows(usages: Sequence[UsageReport]) -> list[UsageRow]:
