@@ -149,7 +149,7 @@ def checkout(tmp_path: Path) -> Path:
 
 
 def upgrade_and_rename(hub: Hub, checkout: Path, directory: Path, etcd_url: str) -> Object:
-    """Runs the old version, follows the changelog's steps, and returns the books."""
+    """Runs the old version, upgrades it under the same cluster name, and returns the books."""
     cluster = hub.cluster
     old = old_program(checkout, "quotaapi")
     with served(cluster, directory, etcd_url, old), patch.object(meter_harness, "COMMAND", (*old, "meter")):
