@@ -43,7 +43,8 @@ ALLOWED_NAMESPACES: Final = ListOf(
 
 def allowed_namespaces(cluster: object) -> frozenset[str]:
     """Returns a member's namespaces, or only `UNRESTRICTED`. The set is empty if the cluster has no such list."""
-    return frozenset(list_at(cluster, "spec", "namespaces")) or annotated_namespaces(cluster)
+    listed = frozenset(name for name in list_at(cluster, "spec", "namespaces") if isinstance(name, str))
+    return listed or annotated_namespaces(cluster)
 
 
 def annotated_namespaces(obj: object) -> frozenset[str]:
