@@ -20,10 +20,10 @@ from typing import Final
 
 from admission.plugins.metering.meter_expressions import unused_prices
 from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
-from apis.garden.v1beta1.metering.meter import METER, group_and_resource
+from apis.garden.v1beta1.metering.meter import METER, METERED_LABEL, group_and_resource
 from apis.garden.v1beta1.metering.meter_prices import price_warnings
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, is_retiring
-from apis.group import GARDEN_V1BETA1, GROUP
+from apis.group import GARDEN_V1BETA1
 from apis.meta.encoding import codec
 from apis.meta.unstructured import at, dict_at
 from apis.meta.values import Object
@@ -36,12 +36,12 @@ from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.objects import find
 
 _METERS: Final = f"/apis/{GARDEN_V1BETA1}/meters"
-_SELECTOR: Final = {"matchLabels": {f"quota.{GROUP}/metered": "true"}}
+_SELECTOR: Final = {"matchLabels": {METERED_LABEL: "true"}}
 _FIELD_MANAGER: Final = "quotaapi-install-meters"
 _WAIT_SECONDS: Final = 600
 _RETRY_SECONDS: Final = 2
 _DESCRIPTION: Final = (
-    f"Create or update Meters for the namespaces with the label quota.{GROUP}/metered=true. The Helm chart runs this "
+    f"Create or update Meters for the namespaces with the label {METERED_LABEL}=true. The Helm chart runs this "
     "after each installation and upgrade. The settings that you pass overwrite changes "
     "made in the web UI or with kubectl. Waits up to ten minutes for the API. "
     "Exit codes: 0, done; 1, the settings were rejected; 2, any other failure."

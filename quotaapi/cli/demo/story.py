@@ -17,6 +17,7 @@ from typing import Final
 from admission.meter_pricing.gpu_slices import GPU
 from admission.meter_pricing.price_list import MeterPrices
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.metering.meter import METERED_LABEL
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
@@ -30,7 +31,7 @@ from quotaapi.meter.api_resources import ApiResource
 DAYS: Final = 63
 """The length of the history in days. It covers all of last month, even on the 31st."""
 
-_METERED: Final = {"quota.garden.sapcloud.io/metered": "true"}
+_METERED: Final = {METERED_LABEL: "true"}
 _CLUSTERS: Final = (company.HUB, company.MEMBER)
 _DATABASES: Final = ApiResource("postgresql.cnpg.io", "v1", "clusters")
 

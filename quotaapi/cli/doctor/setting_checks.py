@@ -7,6 +7,7 @@ from typing import Final
 from admission.plugins.metering.meter_expressions import unused_prices
 from apis.garden.v1beta1.common.fields import NO_LIMITS, QUOTA_ONLY_WARNS, enforced_condition, some_names
 from apis.garden.v1beta1.metering.cluster_reports import excluded_namespaces, reports_for
+from apis.garden.v1beta1.metering.meter import METERED_LABEL
 from apis.garden.v1beta1.metering.meter_prices import shadowed_prices
 from apis.garden.v1beta1.metering.meter_status import EARLIER_WRITES, is_emergency, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
@@ -44,8 +45,7 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
         return
     elif (state.webhooks or METER in state.workloads) and not _metered_namespaces(state, state.meters):
         remedy = (
-            "Label a namespace with quota.garden.sapcloud.io/metered=true, or as the selectors "
-            "in `kubectl get meters -o yaml` require."
+            f"Label a namespace with {METERED_LABEL}=true, or as the selectors in `kubectl get meters -o yaml` require."
         )
         yield warning("NoNamespaces", "No namespace is metered.", remedy)
     if changed := [meter["metadata"]["name"] for meter in state.meters if _is_taking_effect(state, meter)]:
@@ -153,7 +153,7 @@ def check_deletion_policy(state: ClusterState) -> Iterator[Finding]:
         name for name in _metered_namespaces(state, priced) if not _selects(resources, state.namespaces[name])
     ]:
         problem = f"The deletion policy doesn't apply to these namespaces, which are billed: {some_names(uncovered)}."
-        remedy = "Label them with quota.garden.sapcloud.io/metered=true."
+        remedy = f"Label them with {METERED_LABEL}=true."
         yield warning("NotCoveredByPolicy", problem, remedy)
 
 

@@ -25,6 +25,7 @@ from apis.garden.v1beta1.common.amounts import is_size
 from apis.garden.v1beta1.common.fields import Action, some_names
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, counts_as
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.metering.meter import METERED_LABEL
 from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.wire.quota import RawQuota
@@ -36,7 +37,6 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import new_object
 from quotaapi.console.model.usage_values import UsageRow
 
-_METERED_LABEL: Final = "quota.garden.sapcloud.io/metered"
 _GIBIBYTE: Final = 2**30
 
 
@@ -127,7 +127,7 @@ def suggest(
 def _expects_pods(query: SuggestionQuery, group: _Group, labels: Mapping[str, Mapping[str, str]]) -> bool:
     """Reports whether a group without usage belongs to a team, unlike a namespace such as `kube-public`."""
     return any(
-        query.group_by != BY_NAMESPACE or labels.get(name, {}).get(_METERED_LABEL) == "true"
+        query.group_by != BY_NAMESPACE or labels.get(name, {}).get(METERED_LABEL) == "true"
         for name in group.namespaces - {SYSTEM_NAMESPACE}
     )
 

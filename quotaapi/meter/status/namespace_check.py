@@ -10,10 +10,9 @@ from typing import Final, NoReturn
 
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.member_namespaces import MAX_LISTED, NAMESPACES_MATCH, NamespaceReason
-from apis.garden.v1beta1.metering.meter import FAIL, FAILURE_POLICY_LABEL, IGNORE, NODES
+from apis.garden.v1beta1.metering.meter import FAIL, FAILURE_POLICY_LABEL, IGNORE, METERED_LABEL, NODES
 from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO, restriction_of
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
-from apis.group import GROUP
 from apis.kubernetes.namespaces import NAME_LABEL
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.meter.cluster.context import MeterContext
@@ -30,7 +29,7 @@ _MISTAKES: Final = {
     NamespaceReason.TERMINATING: f"the hub's namespace for {{}} is being deleted: set the label {CHARGE_TO} here, "
     "or delete the namespace here too",
     NamespaceReason.NOT_METERED: "a Meter selects the hub's namespace for {}, but not the one here: add the Meter's "
-    f"label here, which by default is quota.{GROUP}/metered=true",
+    f"label here, which by default is {METERED_LABEL}=true",
     NamespaceReason.FAILS_OPEN_ONLY_ON_HUB: "the hub's namespace for {} fails open, but the one here doesn't: add the "
     f"label {FAILURE_POLICY_LABEL}={IGNORE} here, or give it the value {FAIL} if the difference is intended",
 }

@@ -15,7 +15,7 @@ from apis.garden.v1beta1.metering.meter_prices import PRICES, increase_errors, p
 from apis.garden.v1beta1.metering.meter_status import NO_CLUSTER, STATUS, derived_ready, ready_condition
 from apis.garden.v1beta1.metering.metered_resources import name_errors, name_warnings
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
-from apis.group import GARDEN_V1BETA1
+from apis.group import GARDEN_V1BETA1, GROUP
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
 from apis.meta.field_errors import FieldError, bounded
@@ -33,6 +33,9 @@ VOLUME_CLAIMS: Final = "persistentvolumeclaims"
 SERVICES: Final = "services"
 NODES: Final = "nodes"
 RESOURCE_CLAIMS: Final = "resourceclaims.resource.k8s.io"
+
+METERED_LABEL: Final = f"quota.{GROUP}/metered"
+"""The built-in Meters select the namespaces where this label is `true`."""
 
 DENY: Final = "Deny"
 WARN: Final = "Warn"

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, cast
 
-from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.metering.meter import METERED_LABEL, PODS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import ReadOnlyObject
@@ -13,7 +13,7 @@ from quotaapi.console.web.models.selections import selected
 from quotaapi.console.web.readers import pickers
 from quotaapi.console.web.visit import Visit
 
-_USUAL_SELECTOR: Final = {"matchLabels": {"quota.garden.sapcloud.io/metered": "true"}}
+_USUAL_SELECTOR: Final = {"matchLabels": {METERED_LABEL: "true"}}
 
 
 @dataclass(frozen=True, slots=True)
