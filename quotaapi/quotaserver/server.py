@@ -256,7 +256,7 @@ def computed_kinds(
     reviewer = ShootReviewer(shoots.transactor, dependencies, views, max_object_bytes=max_object_bytes)
     bounds = LimitRanger(newest, newest, newest).bounds if limit_ranges else _unbounded
     return {
-        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered),
+        APPLIED_QUOTA.plural: AppliedQuotaRest(shoots.reader, dependencies, resolver, metered, sources.pacer),
         DIVISIBLE_QUOTA.plural: DivisibleQuotaRest(shoots.reader, sources.views, rights),
         QUOTA_REVIEW.plural: QuotaReviewRest(shoots, reviewer, bounds),
         **{plural: rest for plural, rest in reports(sources).items() if not rest.resource.is_stored},

@@ -13,7 +13,6 @@ A namespace might have no ledger yet, because the controllers haven't processed 
 server has never seen it. The response then shows the quotas that would apply to the namespace's first object.
 """
 
-import asyncio
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
 from dataclasses import replace
 from heapq import merge
@@ -35,6 +34,7 @@ from apis.garden.v1beta1.register import APPLIED_QUOTA, QUOTA, QUOTA_USAGE
 from apis.meta import errors
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object, valueclass
+from quotaapi.apiserver.pacing import Pacer, pause
 from quotaapi.apiserver.registry import interpret, selection
 from quotaapi.apiserver.registry.rest import ListQuery
 from quotaapi.quotaserver.computed.computed_rest import ComputedRest
@@ -72,13 +72,19 @@ class _State:
 
 class AppliedQuotaRest(ComputedRest):
     def __init__(
-        self, reader: Reader, dependencies: Dependencies, resolver: SelectionResolver, metered: MeteredClusterReader
+        self,
+        reader: Reader,
+        dependencies: Dependencies,
+        resolver: SelectionResolver,
+        metered: MeteredClusterReader,
+        pacer: Pacer,
     ) -> None:
         super().__init__(APPLIED_QUOTA)
         self._reader = reader
         self._dependencies = dependencies
         self._resolver = resolver
         self._metered = metered
+        self._pacer = pacer
         # Don't share admission's cache, because listing all namespaces would evict everything from it.
         self._views = ViewCache()
 
@@ -107,7 +113,8 @@ class AppliedQuotaRest(ComputedRest):
             raise interpret.read_error(error) from error
         if name := query.fields.exact("spec.quotaRef.name"):
             state = _narrowed(state, name)
-        return await self._page(prefix, query, state, start_after)
+        with self._pacer.pacing():
+            return await self._page(prefix, query, state, start_after)
 
     async def _page(self, prefix: str, query: ListQuery, state: _State, start_after: str) -> Page:
         matches = selection.predicate(query)
@@ -165,13 +172,13 @@ class AppliedQuotaRest(ComputedRest):
             for record in records:
                 applied.add(record)
                 if next(steps) % _STEP == 0:
-                    await asyncio.sleep(0)
+                    await pause()
             for obj in applied.objects(state.quotas):
                 if not obj["status"]["bindings"]:
                     obj["status"]["conditions"] = [_enforced(obj, state)]
                 yield with_currency(obj, self._dependencies.currency)
                 if next(steps) % _STEP == 0:
-                    await asyncio.sleep(0)
+                    await pause()
 
 
 def _narrowed(state: _State, name: str) -> _State:

@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 import pytest_asyncio
@@ -12,6 +13,7 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.values import Object
+from quotaapi.apiserver.pacing import Pacer
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
 from tests.helpers.in_process import registry_rig
@@ -194,3 +196,14 @@ async def test_other_verbs_are_not_allowed(served: Served) -> None:
         await served["appliedquotas"].delete(USER, ONE, SECRET, DeleteOptions())
 
     assert refused.value.code == 405
+
+
+async def test_only_a_long_list_gives_way_to_writes(served: Served) -> None:
+    for number in range(30):
+        await create(served, "crosssecretbindings", a_binding(namespace=f"garden-{number}", quotas=["project"]))
+
+    with patch.object(Pacer, "wait_for_slice") as wait_for_slice:
+        await served["appliedquotas"].list(ONE, a_query())
+        wait_for_slice.assert_not_awaited()
+        await served["appliedquotas"].list("", a_query())
+        wait_for_slice.assert_awaited()
