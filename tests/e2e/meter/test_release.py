@@ -12,7 +12,7 @@ from tests.helpers.clients.api import Api
 from tests.helpers.fakes.webhooks import WebhookServer, configuration, deny, rule
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.metering import WEBHOOKS, Metering, create_pod, pods_in
-from tests.helpers.objects.builders import a_pod
+from tests.helpers.objects.builders import a_core, a_pod
 from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
@@ -85,15 +85,30 @@ async def test_requests_that_never_succeed_reserve_quota_once_and_release_it(
     assert (await create_pod(api, a_pod("next", here))).status == 201
 
 
-async def test_a_pod_releases_its_quota_as_soon_as_it_is_gone_and_no_sooner(metering: Metering, api: Api) -> None:
+@pytest.fixture
+def node_name(cluster: RealCluster) -> Iterator[str]:
+    cluster.apply(a_core("Node", "without-kubelet"))
+    yield "without-kubelet"
+    cluster.kubectl("delete", "node", "without-kubelet")
+
+
+def a_kept_pod(namespace: str, node_name: str) -> Object:
+    """Returns a pod that a finalizer keeps. Without a node, Kubernetes would mark it as failed once it is deleted."""
+    pod = with_metadata(a_pod("kept", namespace), finalizers=["example.com/stay"])
+    pod["spec"] |= {"nodeName": node_name, "terminationGracePeriodSeconds": 0}
+    return pod
+
+
+async def test_a_pod_releases_its_quota_as_soon_as_it_is_gone_and_no_sooner(
+    metering: Metering, api: Api, node_name: str
+) -> None:
     # Unlike `pods`, this metric counts a pod whose grace period is over.
     team = metering.team({"count/pods": "5"}, namespaces=2)
     here, doomed = team.namespaces
     metering.start(ENDLESS_RESERVATION)
     metering.enforce(team.meter())
-    stay = partial(with_metadata, finalizers=["example.com/stay"])
-    pods = [a_pod("deleted", here), a_pod("evicted", here), stay(a_pod("kept", here))]
-    for pod in (*pods, a_pod("swept", doomed), stay(a_pod("kept", doomed))):
+    pods = [a_pod("deleted", here), a_pod("evicted", here), a_kept_pod(here, node_name)]
+    for pod in (*pods, a_pod("swept", doomed), a_kept_pod(doomed, node_name)):
         assert (await create_pod(api, pod)).status == 201
 
     async def leaves(used: int, method: str, path: str, body: object = None) -> None:
