@@ -46,6 +46,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
+from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.pacing import pause
@@ -117,7 +118,11 @@ class DaysReader:
     async def days(self, books: Mapping[str, Books], first: date, last: date) -> AsyncGenerator[DaysOfDate, None]:
         """Yields the spending for each date from `first` to `last` inclusive. `books` is the result of `self.books`."""
         for dates in _by_month(first, last):
-            month = await self._month(books, dates[0], dates[-1], with_items=self._query.needs_items)
+            all_books, records = await self._month(books, dates[0], dates[-1])
+            if self._scope.label and (value := self._scope.label[1]):
+                records = await _of_namespaces_that_mention(value, all_books, records)
+            items = await self._read([items_key(record.key) for record in records]) if self._query.needs_items else []
+            month = MonthSpending(dates[0], dates[-1], all_books, records, items)
             step = 1 + _DECODED_DAYS // max(1, len(month.accounts))
             for start in range(0, len(dates), step):
                 for of_date in (await _decoded(month, dates[start : start + step])).items():
@@ -131,12 +136,15 @@ class DaysReader:
         """
         has_metric = cache(self._query.has_metric)
         for dates in _by_month(first, last):
-            month = await self._month(books, dates[0], dates[-1], with_items=False)
-            for runs in month.runs(has_metric):
+            all_books, records = await self._month(books, dates[0], dates[-1])
+            for runs in MonthSpending(dates[0], dates[-1], all_books, records, ()).runs(has_metric):
                 yield runs
                 await pause()
 
-    async def _month(self, books: Mapping[str, Books], first: date, last: date, *, with_items: bool) -> MonthSpending:
+    async def _month(
+        self, books: Mapping[str, Books], first: date, last: date
+    ) -> tuple[Mapping[str, Books], list[Record]]:
+        """Returns all the books that a month needs, and its records in the history."""
         accounts = await self._accounts(books, first)
         namespace = self._scope.namespace
         if accounts is not None:
@@ -149,8 +157,7 @@ class DaysReader:
             records += await self._range(month_key(first, f"{namespace}/"))
         else:
             records = await self._range(month_key(first))
-        items = await self._read([items_key(record.key) for record in records]) if with_items else []
-        return MonthSpending(first, last, books, records, items)
+        return books, records
 
     async def _accounts(self, books: Mapping[str, Books], month: date) -> set[str] | None:
         """Returns the accounts, such as namespaces, whose spending has to be read for a month.
@@ -211,6 +218,25 @@ class DaysReader:
 def _by_month(first: date, last: date) -> list[list[date]]:
     dates = (first + timedelta(number) for number in range((last - first).days + 1))
     return [list(of_month) for _, of_month in groupby(dates, key=lambda when: when.month)]
+
+
+async def _of_namespaces_that_mention(
+    label_value: str, books: Mapping[str, Books], records: list[Record]
+) -> list[Record]:
+    """Leaves out the records of namespaces that never had a label with this value, without decoding them.
+
+    The ledgers count too, because a record overrides an outdated day in a ledger.
+    """
+    accounts = {
+        account
+        for account, own in books.items()
+        if any(label_value in part.owners.labels.values() for part in (own, *own.ended))
+    }
+    encoded = codec.encode(label_value)
+    async for some in in_parts(records):
+        accounts.update(parse_month_key(record.key)[1] for record in some if encoded in record.body)
+    namespaces = {account.partition("/")[0] for account in accounts}
+    return [record for record in records if parse_month_key(record.key)[1].partition("/")[0] in namespaces]
 
 
 async def _decoded(month: MonthSpending, dates: Sequence[date]) -> dict[date, dict[str, Day]]:

@@ -17,7 +17,7 @@ from apis.garden.v1beta1.common.fields import EXPIRING
 from apis.garden.v1beta1.metering.claim_owners import CLUSTER_INDEX
 from apis.garden.v1beta1.metering.quotaclaim import PENDING, QUOTA_CLAIM, RUNNING, evicting_quota
 from apis.garden.v1beta1.register import BY_PLURAL, SHOOT
-from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_OBJECT
+from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_OBJECT, BY_WORKLOAD
 from apis.garden.v1beta1.reports.usagereport import OBJECT_FIELDS
 from apis.meta.storage.record import Record
 from apis.meta.types.selectors import FieldSelector
@@ -167,7 +167,10 @@ def _amounts(item: Object, record: Record, count: int = 1) -> RowSum:
 
 
 def possible_namespaces(sources: ReportSources, query: UsageQuery) -> set[str] | None:
-    """Returns the only namespaces in which objects can match the query, or None if no index knows that."""
+    """Returns the only namespaces in which objects can match the query, or None if they aren't known."""
+    group_by, _, name = query.within.partition("=")
+    if group_by == BY_WORKLOAD and name:
+        return {name.partition("/")[0]}
     if not query.object_fields.requires("expirationTime"):
         return None
     return {split_object_key(key)[1] for key in _expiring_keys(sources, list(CHARGED_KINDS))}

@@ -18,6 +18,8 @@ from apis.meta.storage.transaction import Snapshot
 from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.quotaserver.computed import applied_quota_rest
 from quotaapi.quotaserver.reports.bill import days_reader
+from quotaapi.quotaserver.reports.usage import object_rows
+from quotaapi.quotaserver.reports.usage.charged_items import charged_item
 from storage.interface import RawPage
 from tests.helpers.in_process.world import World
 from tests.helpers.objects.builders import a_claim
@@ -63,6 +65,27 @@ async def test_a_teams_bill_reads_nothing_of_other_teams(world: World, asked: st
 
     assert {".ledger/namespaces/vision/all", "~days/2026-01/vision"} <= keys
     assert not re.search("shop|loose", str(keys))
+
+
+async def test_a_labels_invoice_reads_only_the_items_of_namespaces_that_had_the_label(world: World) -> None:
+    world.wait(days=1)
+    await world.relabel("vision", department="other")
+    world.wait(days=3)
+    await world.record_days()
+
+    with accounts_read(world) as keys:
+        invoice = await world.bill("label=department=research&groupBy=item")
+
+    assert {key for key in keys if key.startswith("~items/")} == {"~items/2026-01/vision"}
+    assert invoice["rows"]
+    assert invoice["total"] == (await world.bill("label=department=research"))["total"]
+
+
+async def test_a_workloads_usage_decodes_only_the_claims_of_its_namespace(world: World) -> None:
+    with patch.object(object_rows, "charged_item", wraps=charged_item) as describe:
+        await world.usage("groupBy=object&within=workload=vision/Job/train")
+
+    assert {call.args[1]["metadata"]["namespace"] for call in describe.call_args_list} == {"vision"}
 
 
 async def test_dates_that_can_have_no_spending_are_not_read(world: World) -> None:
