@@ -69,16 +69,16 @@ async def test_a_teams_bill_reads_nothing_of_other_teams(world: World, asked: st
 
 async def test_a_labels_invoice_reads_only_the_items_of_namespaces_that_had_the_label(world: World) -> None:
     world.wait(days=1)
-    await world.relabel("vision", department="other")
+    await world.relabel("shop", department="other")
     world.wait(days=3)
     await world.record_days()
 
     with accounts_read(world) as keys:
-        invoice = await world.bill("label=department=research&groupBy=item")
+        invoice = await world.bill("label=department=sales&groupBy=item")
 
-    assert {key for key in keys if key.startswith("~items/")} == {"~items/2026-01/vision"}
+    assert {key for key in keys if key.startswith("~items/")} == {"~items/2026-01/shop"}
     assert invoice["rows"]
-    assert invoice["total"] == (await world.bill("label=department=research"))["total"]
+    assert invoice["total"] == (await world.bill("label=department=sales"))["total"]
 
 
 async def test_a_workloads_usage_decodes_only_the_claims_of_its_namespace(world: World) -> None:
