@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from functools import reduce
 from itertools import count
 from random import Random
 
@@ -272,6 +273,19 @@ def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
     stopped = rule.settle(started, Version("u", "9"), price, {}, {"1"})
 
     assert rule.start(stopped, "u", price, price) is None
+
+
+def test_only_the_requests_beyond_the_maximum_are_merged() -> None:
+    *older, last, extra = (
+        AdmittedRequest(str(number), Version("u", "1"), {f"metric-{number}": Nanos(1)})
+        for number in range(rule.MAX_REQUESTS + 1)
+    )
+
+    full = reduce(rule.admit, (*older, last), NOTHING)
+
+    assert full.requests == (*older, last)
+    merged = AdmittedRequest(extra.id, None, {**last.amounts, **extra.amounts})
+    assert rule.admit(full, extra).requests == (*older, merged)
 
 
 def test_endless_retries_of_a_small_request_do_not_keep_an_earlier_large_one() -> None:

@@ -19,6 +19,11 @@ def open_watches(numbers: Mapping[str, float]) -> int:
     return int(total(numbers, "apiserver_longrunning_requests"))
 
 
+def bucket_bounds(histogram: str) -> list[float]:
+    """Returns the finite upper bounds of a histogram that the current process has used."""
+    return sorted({float(sample.labels["le"]) for sample in _samples() if sample.name == f"{histogram}_bucket"})[:-1]
+
+
 class Counted:
     """Reports how much the current process's metrics have increased since this object was created."""
 

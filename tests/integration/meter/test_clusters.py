@@ -50,6 +50,20 @@ async def until_answered(metered: MeteredCluster, team: str, status: int) -> Ans
     return answers[-1]
 
 
+async def test_a_lost_node_adds_no_capacity(metered: MeteredCluster) -> None:
+    async def allocatable() -> Object | None:
+        return (await status_of(metered)).get("allocatable")
+
+    for name, cpus, ready in (("ready", "1", "True"), ("unhealthy", "2", "False"), ("lost", "4", "Unknown")):
+        status = {"allocatable": {"cpu": cpus}, "conditions": [{"type": "Ready", "status": ready}]}
+        await metered.kube.request("POST", "/api/v1/nodes", a_core("Node", name, status=status))
+    await metered.start_meter()
+    await metered.enforce()
+    await until(allocatable)
+
+    assert await allocatable() == {"cpu": "3"}
+
+
 async def test_a_cluster_reports_its_state_and_follows_its_action(metered: MeteredCluster, team: str) -> None:
     async def cells() -> list[object]:
         return list((await metered.api.request("GET", CLUSTER, headers=TABLE)).body["rows"][0]["cells"])

@@ -7,6 +7,7 @@ from decimal import Decimal
 import pytest
 
 from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.types.quantity import nanos_of
 from tests.helpers.clients.api import Answer, Api, Object
 from tests.helpers.facts import mentions
@@ -305,3 +306,11 @@ async def test_a_refusal_names_the_highest_price_if_a_node_selector_could_lower_
     for pool in ("cheap", "dear"):
         assert "highest price" not in await refusal({"cpu": "5"}, nodeSelector={"pool": pool})
     assert "highest price" not in await refusal({"cpu": "1m", "memory": "2Gi"})
+
+
+async def test_a_price_for_only_the_gpus_of_resource_claims_gets_a_warning(api: Api) -> None:
+    price = {"metric": "gpu.nvidia.com.deviceclass.resource.k8s.io/devices", "perHour": "2"}
+
+    answer = await api.create(a_meter(RESOURCE_CLAIMS, prices=[price]))
+
+    assert any(mentions(warning, "spec.prices[0]", "requests.nvidia.com/gpu") for warning in answer.warnings)

@@ -5,11 +5,15 @@ from datetime import UTC, datetime
 import pytest
 
 from admission.enforcement.condition import judge
-from admission.enforcement.metering import Metering, MeterState
+from admission.enforcement.meter_checks import named_clusters
+from admission.enforcement.metering import Metering, MeterState, quota_key
 from admission.enforcement.verdict import MAX_NAMED, Verdict, combined
+from admission.enforcement.volume_checks import volume_metrics
+from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from tests.helpers.fakes.meter_states import HUB_UID, a_meter_state, state_in
-from tests.helpers.objects.builders import a_core, a_metered_cluster, a_quota, an_entry
+from tests.helpers.objects.admission_examples import record_of
+from tests.helpers.objects.builders import a_core, a_metered_cluster, a_profile, a_quota, an_entry
 
 
 def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -> None:
@@ -110,6 +114,17 @@ def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:
 
     assert judge(quota, {}, metering).reason == "OnlyWarns"
     assert judge(quota, {"kube-system": {}}, metering).reason == "NamespacesNotMetered"
+
+
+@pytest.mark.parametrize(("scope", "reason"), [("shared", "ObjectsNotCounted"), ("project", "Metered")])
+def test_a_refused_claim_only_concerns_another_namespace_under_a_shared_quota(scope: str, reason: str) -> None:
+    meter = a_meter_state(reason="NotCharged", uncountedNamespaces=[{"name": "other"}])
+    quota = a_quota(scope=scope, metrics={"requests.cpu": "1"}, selects={})
+    applied = {"metadata": {"namespace": "shop"}, "spec": applied_spec(quota)}
+    uncounted = {quota_key(quota): {"other"}}
+    metering = Metering({"pods": meter}, has_profiles=False, now=datetime.now(UTC), uncounted_by_quota=uncounted)
+
+    assert judge(applied, {"shop": a_core("Namespace", "shop")}, metering).reason == reason
 
 
 @pytest.mark.parametrize(
@@ -213,3 +228,31 @@ def test_a_condition_counts_the_problems_that_it_does_not_name() -> None:
     problems = [Verdict("False", "First", "a"), *[Verdict("Unknown", "Other", "b")] * (MAX_NAMED + 1)]
 
     assert combined(problems) == ("False", "First", f"a; {'b; ' * (MAX_NAMED - 1)}and 2 more")
+
+
+@pytest.mark.parametrize(
+    ("metric", "status", "advice"),
+    [
+        ("storage.standard", "True", []),
+        ("storage.local", "True", []),
+        ("storage.gp2", "False", ["storage.standard"]),
+        ("storage.typo", "Unknown", ["storage.local", "storage.premium", "storage.standard"]),
+    ],
+)
+def test_a_limit_on_volumes_must_name_a_class_of_some_profile(metric: str, status: str, advice: list[str]) -> None:
+    machine = {"name": "small", "cpu": "2", "gpu": "0", "memory": "8Gi", "volumeType": "local", "volumeSize": "20Gi"}
+    with_own_volumes = a_profile(name="openstack") | {
+        "spec": {"openstack": {"constraints": {"machineTypes": [machine]}}}
+    }
+    volumes = volume_metrics(map(record_of, (a_profile(), with_own_volumes)))
+    metering = Metering({}, has_profiles=True, now=datetime.now(UTC), volumes=lambda: volumes)
+
+    verdict = judge(a_quota(scope="shared", metrics={metric: "1Ti"}, selects={}), {}, metering)
+
+    assert verdict.status == status
+    assert all(name in verdict.message for name in advice)
+
+
+def test_clusters_are_named_in_the_singular_or_the_plural() -> None:
+    assert named_clusters({"east"}) == "the cluster east"
+    assert named_clusters({"west", "east"}) == "the clusters east, west"

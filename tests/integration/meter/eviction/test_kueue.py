@@ -3,21 +3,26 @@
 `tests/e2e/workloads/test_kueue.py` has the ordinary cases.
 """
 
+from base64 import b64decode
 from dataclasses import dataclass
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
 import yaml
 
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
-from apis.kubernetes.kueue import API_VERSION, workloads_path
+from apis.kubernetes.kueue import API_VERSION, DEACTIVATED_LABEL, workloads_path
+from apis.meta.encoding.codec import decode_json
 from quotaapi.kube.errors import Forbidden, KubeUnavailable
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.eviction.notices import KUEUE_SECONDS
+from quotaapi.meter.installation.configuration import Installation
 from quotaapi.meter.kueue.activation import INCOMPLETE
 from quotaapi.meter.kueue.controller import WorkloadController
 from quotaapi.meter.kueue.demand import metrics_of
 from quotaapi.meter.kueue.occupancy import IDLE_SECONDS
+from quotaapi.meter.kueue.webhook import WorkloadWebhook
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.documented import example
 from tests.helpers.fakes.kube_apiserver import RESOURCES, Served
@@ -110,6 +115,39 @@ async def test_a_workload_is_reactivated_when_the_meter_stops_refusing_its_pods(
     await until(lambda: inventories["pods"] is not before)
 
     assert await queue.after_pass() == []
+
+
+async def test_the_webhook_deactivates_only_the_new_workloads_that_lack_budget(scene, queue, counted) -> None:
+    installation = Installation("meter", "quotaapi", "local")
+    webhook = WorkloadWebhook(scene.meter.service, queue.controller.budgets, installation, Mock())
+
+    async def changes(workload: Object, **fields: object) -> Object:
+        response = (await webhook.review({"request": {"uid": "review", "object": workload, **fields}}))["response"]
+        assert response["allowed"]
+        patch = decode_json(b64decode(response["patch"])).value if "patch" in response else []
+        return {operation["path"]: operation["value"] for operation in patch}
+
+    train = await queue.add()
+    deactivation = await changes(train)
+    assert deactivation["/spec/active"] is False
+    assert deactivation["/metadata/labels"] == {DEACTIVATED_LABEL: "true"}
+    assert await changes(train, dryRun=True) == deactivation
+    assert counted("quotaapi_meter_workload_deactivations_total", state="new") == 1
+    assert await changes(await queue.add("cache", "memory")) == {}
+    assert await changes(train | {"spec": train["spec"] | {"active": False}}) == {}
+
+    await grant(scene)
+    assert await changes(train) == {}
+
+
+async def test_a_finished_workload_does_not_hide_the_others_in_its_namespace(scene, queue) -> None:
+    await queue.add("other")
+    await queue.add()
+    await queue.inactive()
+
+    await queue.change(status={"conditions": [{"type": "Finished", "status": "True"}]})
+
+    assert await queue.after_pass() == ["other"]
 
 
 async def test_the_meter_loses_a_race_with_kueues_admission(scene, queue) -> None:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from apis.meta.types.quantity import NANOS
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
 from tests.helpers.meter.spent_budget import CPU, MERGE, Scene
@@ -47,6 +48,17 @@ async def test_an_object_can_move_to_a_smaller_type_but_not_to_a_larger_one(scen
 
     assert mentions((await review_update(scene, stored, type="large"))["status"]["message"], "budget", CPU)
     assert (await review_update(scene, stored, type="small"))["allowed"]
+
+
+async def test_an_object_keeps_spending_after_its_type_is_retired(scene: Scene) -> None:
+    inventories = scene.meter.service.inventories
+    await metered_secret(scene, charges(old=2))
+    (claim,) = inventories["secrets"].claims.values.values()
+    await scene.api.request("PATCH", "meters/secrets", {"spec": charges(small=1)}, headers=MERGE)
+    await until(lambda: any(found.problem for found in inventories["secrets"].objects.values.values()))
+    (unpriced,) = inventories["secrets"].objects.values.values()
+
+    assert inventories["secrets"].charges.running(unpriced, claim, {CPU})[CPU] == 2 * NANOS
 
 
 async def test_an_object_that_has_never_been_priced_cannot_resume(scene: Scene) -> None:

@@ -21,6 +21,7 @@ METRICS = OF_PODS | {
         ("services", "", {"services.nodeports"}),
         ("nodes", "", {"nodes.cpu"}),
         ("jobs.batch", "{'cpus': 1, 'cost': 2}", {"count/jobs.batch", "cpu", "cost"}),
+        ("jobs.batch", "object.?amounts.orValue(dyn({string('cost'): 2}))", {"count/jobs.batch", "cost"}),
         ("jobs.batch", "podResources(object.spec.template.spec)", OF_PODS | {"count/jobs.batch"}),
         ("jobs.batch", "{'cpu': podResources(object)[?'requests.cpu']}", {"count/jobs.batch", "cpu"}),
     ],

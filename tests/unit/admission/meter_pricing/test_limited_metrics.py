@@ -4,10 +4,10 @@ from collections.abc import Iterable
 
 import pytest
 
-from admission.meter_pricing.limited_metrics import limited_by, parse_quota
+from admission.meter_pricing.limited_metrics import MAX_ADDED_CHARACTERS, limited_by, parse_quota
 from apis.meta.values import Object
 from quotaapi.kube.keys import key_of
-from tests.helpers.objects.builders import a_quota
+from tests.helpers.objects.builders import a_quota, long_names
 
 
 def quota(name: str, metrics: Iterable[str], parent: str = "") -> Object:
@@ -69,3 +69,11 @@ def test_a_department_cannot_displace_the_names_of_another_departments_teams(len
 
     assert half_of_the_maximum < found
     assert len(found & invented) == min(8, 256 // length)
+
+
+@pytest.mark.parametrize(("excess", "count"), [(0, 4), (1, 3)])
+def test_invented_names_can_fill_the_maximum_length_exactly(excess: int, count: int) -> None:
+    length = MAX_ADDED_CHARACTERS // 4
+    invented = {*long_names("a", 3, length), *long_names("b", 1, length + excess)}
+
+    assert len(limited(quota("root", ["pods"]), quota("team", invented, "root")) & invented) == count

@@ -5,6 +5,7 @@ import pytest
 from admission.attributes import Attributes
 from admission.chain import Chain
 from apis.meta.errors import StatusError
+from tests.helpers.monitoring.metrics import bucket_bounds
 from tests.helpers.objects.admission_examples import a_binding, creating, shoot_with, updating
 from tests.helpers.status_errors import raises_status
 
@@ -70,3 +71,9 @@ async def test_the_duration_of_each_plugin_is_measured_by_operation_and_outcome(
         ("Saying", "validate", "UPDATE", "false"): 2,
         ("Saying", "validate", "UPDATE", "true"): 2,
     }
+
+
+async def test_durations_have_the_same_buckets_as_in_kube_apiserver() -> None:
+    await Chain(validating=[Saying([], "a")]).validate(creating(a_binding()))
+
+    assert bucket_bounds("apiserver_admission_step_admission_duration_seconds") == [0.005, 0.025, 0.1, 0.5, 1, 2.5]

@@ -22,6 +22,7 @@ from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from quotaapi.apiserver.admission_sources.manifest_folder import ManifestSource
 from quotaapi.apiserver.auth.interface import Decision
+from tests.helpers.monitoring.metrics import bucket_bounds
 from tests.helpers.objects.admission_configurations import a_config_map, a_policy, a_policy_binding, a_rule, an_object
 from tests.helpers.objects.admission_examples import USER, creating, removing, updating
 from tests.helpers.objects.builders import a_request, a_shoot
@@ -270,3 +271,10 @@ async def test_a_false_condition_of_a_webhook_outweighs_errors(counted) -> None:
 def test_a_server_without_expressions_does_not_load_the_compiler() -> None:
     code = "import sys, quotaapi.quotaserver.server; assert not {'lark', 're2'} & set(sys.modules)"
     subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)
+
+
+async def test_the_durations_of_conditions_have_the_same_buckets_as_in_kube_apiserver() -> None:
+    await denial(a_policy(matchConditions=named(a="false")))
+
+    bounds = bucket_bounds("apiserver_admission_match_condition_evaluation_seconds")
+    assert bounds == [0.001, 0.005, 0.01, 0.025, 0.1, 0.2, 0.25]

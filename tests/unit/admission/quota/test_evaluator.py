@@ -8,11 +8,14 @@ import pytest
 from admission.interface import FencingToken
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers.balances import Balances
+from apis.meta.storage.record import NO_HEADER
 from apis.meta.storage.transaction import (
     Committed,
     Delete,
     OutcomeUnknown,
+    Put,
     Snapshot,
+    TooLarge,
     Transaction,
     TransactionConflict,
     Unavailable,
@@ -22,7 +25,7 @@ from tests.helpers.in_process.replica import Replica, nth_shoot, prepare, replic
 from tests.helpers.objects import builders
 from tests.helpers.objects.object_writes import object_write
 from tests.helpers.status_errors import exceeded_limits, raises_status
-from tests.helpers.waiting import until
+from tests.helpers.waiting import idle, until
 
 QUOTA = "garden.sapcloud.io/quotas/garden-trial/quota"
 
@@ -219,7 +222,7 @@ async def test_a_waiter_that_is_in_no_batch_in_time_is_withdrawn() -> None:
         assert await used(one) == "2"
 
 
-@pytest.mark.parametrize("error", [Unavailable("etcd is away"), OutcomeUnknown("lost")])
+@pytest.mark.parametrize("error", [Unavailable("etcd is away"), OutcomeUnknown("lost"), RuntimeError("a bug")])
 async def test_what_became_of_a_commit_is_told_to_everybody_in_the_batch(error: Exception) -> None:
     backend = MemoryBackend()
 
@@ -234,6 +237,40 @@ async def test_what_became_of_a_commit_is_told_to_everybody_in_the_batch(error: 
         results = await asyncio.gather(*(one.put(nth_shoot(i)) for i in range(5)), return_exceptions=True)
 
     assert results == [error] * 5
+
+
+async def test_a_batch_that_is_too_large_for_the_store_only_fails_the_request_that_causes_it() -> None:
+    backend = MemoryBackend()
+
+    async def commit(transaction: Transaction) -> Committed:
+        if any(key.endswith("/shoot-1") for key in transaction.guards):
+            raise TooLarge("a transaction")
+        return await backend.commit(transaction)
+
+    async with replica(backend, commit) as one:
+        await prepare(one)
+
+        results = await asyncio.gather(*(one.put(nth_shoot(i)) for i in range(3)), return_exceptions=True)
+
+        assert list(map(type, results)) == [Committed, TooLarge, Committed]
+        assert await used(one) == "4"
+
+
+async def test_a_long_queue_is_admitted_in_batches_of_similar_size() -> None:
+    backend = MemoryBackend()
+    sizes = []
+
+    async def commit(transaction: Transaction) -> Committed:
+        if shoots := sum("/shoots/" in write.key for write in transaction.writes):
+            sizes.append(shoots)
+        return await backend.commit(transaction)
+
+    async with replica(backend, commit) as one:
+        await prepare(one, cpus="80")
+
+        assert await burst([one], 40) == 40
+
+    assert sizes == pytest.approx([20, 20], abs=1)
 
 
 async def test_without_a_running_scheduler_nothing_is_admitted(one: Replica) -> None:
@@ -290,3 +327,29 @@ async def test_a_corrupt_ledger_fails_its_own_request_alone(one: Replica) -> Non
 
     assert isinstance(results[0], ValueError)
     assert isinstance(results[1], Committed)
+
+
+async def test_a_change_that_fails_halfway_leaves_nothing_in_its_batch(one: Replica) -> None:
+    class Faulty:
+        key = ".internal/half-written"
+        size_bytes = 0
+        goes_alone = False
+
+        def required_keys(self, known: Mapping[str, Snapshot]) -> RequiredKeys:
+            return RequiredKeys(exclusive=frozenset((self.key, QUOTA)))
+
+        def apply(self, balances: Balances, *, enter: bool) -> None:
+            balances.put(self.key, b"{}", NO_HEADER)
+            raise ValueError("a corrupt ledger")
+
+    leader = await one.stack.transactor.commit(Transaction({}, [Put(".internal/leader", b"{}")]))
+    token = FencingToken(".internal/leader", leader.revision)
+    async with one.stack.transactor.lock_object(QUOTA):
+        failing = asyncio.ensure_future(one.evaluator.admit_change(Faulty(), seen=None, fencing_token=token))
+        creating = asyncio.ensure_future(one.admits(nth_shoot(1)))
+        await idle()
+
+    with pytest.raises(ValueError, match="corrupt"):
+        await failing
+    assert await creating
+    assert (await one.stack.transactor.newest([Faulty.key]))[Faulty.key].record is None

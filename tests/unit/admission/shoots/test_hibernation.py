@@ -10,6 +10,7 @@ from apis.meta.storage.record import Record
 from apis.meta.values import Object
 from quotaapi.cli.verify import stored_objects
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
+from tests.helpers.objects.admission_examples import updating
 from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_shoot
 
 
@@ -87,3 +88,20 @@ def test_a_new_price_does_not_wake_a_shoot() -> None:
 
     assert header is not None
     assert (decode(header.charge)["cost"], rate_of(decode(header.charge))) == (3 * 10**9, {})
+
+
+@pytest.mark.parametrize(("subresource", "is_new_spending"), [("", True), ("status", False)])
+def test_a_budget_can_refuse_to_wake_a_shoot_but_not_a_report_of_it(subresource: str, is_new_spending: bool) -> None:
+    _, [*_, asleep, awake] = history(f"enable hibernated {'awake' if subresource else 'disable'}")
+    update = updating(awake.object(), asleep.object(), subresource=subresource)
+    charge = decode(awake.header.charge)
+
+    assert SHOOT_KIND.prolonged(update, update.obj, charge) == (charge if is_new_spending else {})
+
+
+@pytest.mark.parametrize("steps", ["progress", "enable hibernated progress"])
+def test_a_report_of_progress_is_not_checked_against_quotas(steps: str) -> None:
+    _, [*_, before, after] = history(steps)
+    update = updating(after.object(), before.object(), subresource="status")
+
+    assert not SHOOT_KIND.needs_check(update, update.obj)

@@ -9,14 +9,15 @@ import pytest
 from admission.attributes import Attributes
 from admission.plugins.bounds.storage_limits import StorageLimits
 from admission.quota.write_rules.metric_bounds import MAX_PER_NAMESPACE
+from apis.garden.v1beta1.register import SHOOT
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOptions
 from tests.helpers.in_process.stored_registry import StoredRegistry, a_stored_registry
-from tests.helpers.objects.admission_examples import FakeLookups
-from tests.helpers.objects.builders import a_claim
+from tests.helpers.objects.admission_examples import FakeLookups, creating, updating
+from tests.helpers.objects.builders import a_binding, a_claim, a_metered_claim, a_shoot
 from tests.helpers.status_errors import raises_status
 
 MAX_OBJECTS = 50
@@ -132,3 +133,26 @@ async def test_a_shoots_meter_cannot_fill_ledgers_with_metric_names(registry: St
         await add(SHOOT_METER, 10, {"example.com/more": "1"})
     await add(SHOOT_METER, 11, {"a0/0": "1", "pods": "1"})
     await add(SHARED_METER, 12, {"example.com/more": "1"})
+
+
+async def test_only_the_owner_of_its_quota_can_enlarge_a_shoot_beyond_the_size_for_tenants() -> None:
+    lookups = FakeLookups()
+    lookups.bound = a_binding(quotas=["quota"])
+    lookups.quota_owners = {("owner", "garden-trial/quota"), ("stranger", "garden-trial/other")}
+    limits = StorageLimits(lookups, lookups, AsyncMock(), lambda *_: {}, max_objects=0)
+    large = a_shoot()
+    large["metadata"]["annotations"] = {"padding": "x" * (SHOOT.max_bytes // 8)}
+
+    await limits.validate(updating(large, a_shoot(), user=UserInfo("owner")))
+    with raises_status(413, "tenants", SHOOT.max_bytes // 8):
+        await limits.validate(updating(large, a_shoot(), user=UserInfo("stranger")))
+
+
+async def test_the_first_claim_of_a_namespace_must_fit_its_share_too() -> None:
+    lookups = FakeLookups()
+    limits = StorageLimits(lookups, lookups, AsyncMock(), lambda *_: {}, max_objects=1)
+    claim = a_metered_claim("metered.web", shoot={"metadata": {"name": "dev", "uid": "1"}})
+    claim["metadata"]["annotations"] = {"padding": "x" * 40 * 1024}
+
+    with raises_status(413, "44 KiB", "40 KiB"):
+        await limits.validate(creating(claim, user=SHOOT_METER))

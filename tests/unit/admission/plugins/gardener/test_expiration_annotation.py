@@ -10,6 +10,7 @@ from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests.helpers.in_process.plugins import annotations_of, deleting
 from tests.helpers.objects.admission_examples import NOW, FakeLookups, a_quota, creating, shoot_with, updating
+from tests.helpers.objects.builders import a_claim
 from tests.helpers.status_errors import raises_status
 
 LATEST = "2019-04-15T12:00:00Z"
@@ -25,6 +26,14 @@ async def test_a_new_shoot_gets_the_time_at_which_it_expires(lookups: FakeLookup
     attributes = creating(shoot_with())
     await lending(lookups).admit(attributes)
     assert annotations_of(attributes) == {EXPIRATION: LATEST}
+
+
+async def test_the_annotation_is_not_checked_on_other_kinds(lookups: FakeLookups) -> None:
+    claim = a_claim()
+    claim["metadata"]["annotations"] = {EXPIRATION: "never"}
+    attributes = creating(claim)
+    await lending(lookups).admit(attributes)
+    assert annotations_of(attributes) == {EXPIRATION: "never"}
 
 
 async def test_an_expiration_beyond_the_lifetime_is_a_422_at_the_annotation(lookups: FakeLookups) -> None:

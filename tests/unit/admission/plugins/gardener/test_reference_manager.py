@@ -20,6 +20,7 @@ from tests.helpers.objects.admission_examples import (
     shoot_with,
     updating,
 )
+from tests.helpers.objects.builders import a_claim
 from tests.helpers.status_errors import raises_status
 
 MISSING_SECRET = [("secretRef.name", "FieldValueNotFound")]
@@ -86,6 +87,19 @@ async def test_an_annotated_binding_admits_no_shoot_until_its_secret_exists(look
 
     lookups.missing_secrets = set()
     await referring(lookups).validate(creating(shoot))
+
+
+async def test_shoots_and_claims_can_stay_or_shrink_while_their_secret_is_missing(lookups: FakeLookups) -> None:
+    lookups.bound = a_waiting_binding()
+    lookups.missing_secrets = {(NAMESPACE, "core")}
+    shoots = [shoot_with(a_worker(autoScalerMax=machines)) for machines in (1, 2)]
+    claims = [a_claim(metrics={"cpu": cpus}) for cpus in ("1", "2")]
+
+    for small, large in (shoots, claims):
+        await referring(lookups).validate(updating(small, large))
+        await referring(lookups).validate(updating(large, large))
+        with raises_status(403, "secret", f"{NAMESPACE}/core"):
+            await referring(lookups).validate(updating(large, small))
 
 
 async def test_a_secret_that_cannot_be_checked_closes_only_an_annotated_binding(lookups: FakeLookups) -> None:

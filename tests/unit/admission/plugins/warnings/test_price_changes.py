@@ -6,6 +6,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from admission.attributes import UpdateAttributes
+from admission.chain import Chain
 from admission.meter_pricing.price_change import PriceChange
 from admission.plugins.warnings.price_changes import PriceChangeWarnings
 from apis.garden.v1beta1.metering.meter import METER, RESOURCE_CLAIMS
@@ -124,7 +125,7 @@ async def warnings_for(user: str, price: str, *, dry_run: bool = True) -> list[s
     )
     clusters = AsyncMock()
     clusters.metering.return_value.meters = {}
-    await PriceChangeWarnings(OnePod(), clusters, OnePod(), "EUR").validate(attributes)
+    await Chain(validating=[PriceChangeWarnings(OnePod(), clusters, OnePod(), "EUR")]).validate(attributes)
     return attributes.warnings
 
 

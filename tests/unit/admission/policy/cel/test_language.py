@@ -41,6 +41,36 @@ def test_extreme_texts_do_not_compile(text) -> None:
     assert outcome_of(text) == "invalid"
 
 
+@pytest.mark.parametrize(
+    ("text", "cost"),
+    [
+        ("int(1.5) + int('2')", 31),
+        ("[1 + 1, 3]", 10),
+        ("[1, 2] == [1, 2]", 23),
+        ("{'a': 1}.a", 6),
+        ("[1, 2, 3].all(n, n > 0)", 35),
+        ("sets.contains([1, 2], [2])", 22),
+        ("'a,b'.split(',').join('-')", 42),
+        ("'abc'.matches('^a')", 65),
+        ("quantity('1Gi').isLessThan(quantity('2Gi'))", 176),
+        ("ip('169.254.0.1').isLinkLocalUnicast()", 112),
+        ("timestamp(0) + duration('1h')", 92),
+        ("1 / 0 == 1 || true", 36),
+    ],
+)
+def test_an_expression_needs_exactly_its_cost(text: str, cost: int) -> None:
+    """If a release raises a cost, policies and Meters that were close to the limit start to fail."""
+    expression = compile_expression(text, {})
+
+    expression(Frame({}, cost))
+    with pytest.raises(CostLimitExceeded):
+        expression(Frame({}, cost - 1))
+
+
+def test_a_backward_search_from_beyond_the_end_only_finds_the_empty_string() -> None:
+    assert evaluate("['ab'.lastIndexOf('a', 9), 'ab'.lastIndexOf('', 9)]") == [-1, 2]
+
+
 def test_logical_operators_do_not_absorb_the_cost_limit() -> None:
     with pytest.raises(CostLimitExceeded):
         evaluate("lists.range(1000000000000) == [] || true")

@@ -102,3 +102,21 @@ def test_verify_accepts_an_increase_beyond_a_limit_that_only_warns(simulator: Qu
 
     changes = [(key, record) for key, record in simulator.records.items() if record != before[key]]
     assert verifier.apply(simulator.revision, changes) == []
+
+
+@pytest.mark.parametrize(("metric", "warns"), [("cost", True), ("cpu", False)])
+def test_a_low_budget_only_warns_those_who_ask_for_its_metric(
+    simulator: QuotaSimulator, metric: str, warns: bool
+) -> None:
+    quota = team_quota("team", "100", "Deny")
+    quota["spec"]["budget"] = {"period": "Month", "metrics": {"cost": "100"}}
+    simulator.put(quota)
+    simulator.put(a_claim("spender", {"cost": "1"}, binding=None))
+    simulator.now += timedelta(hours=95)
+    claim = a_claim("next", {metric: "1"}, binding=None)
+
+    change = simulator.change(simulator.write(simulator.key_of(claim), claim))
+    simulator.commit(change)
+
+    assert isinstance(change, ObjectChange)
+    assert bool(change.warnings) == warns

@@ -9,7 +9,7 @@ from admission.quota.recount import Recount
 from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
 from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
-from apis.meta.storage.record import Record, encode_body
+from apis.meta.storage.record import NO_HEADER, Record, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
@@ -124,3 +124,39 @@ def test_a_replica_that_lags_does_not_keep_the_scope_of_an_earlier_quota() -> No
 
         assert isinstance(found, ChargeTargets)
         assert found.targets[0].has_total == (scope == "secret")
+
+
+def test_a_recount_finds_usage_that_names_an_earlier_quota(simulator: QuotaSimulator) -> None:
+    simulator.put(waiting("early"))
+    simulator.put(a_shoot(machines=1))
+    (key,) = simulator.usages_of("garden-trial", "early", 1)
+    usage = simulator.get(key)
+    usage["spec"]["quotaUID"] = "deleted"
+
+    simulator.records[key] = Record(key, simulator.revision, 0, encode_body(usage), simulator.records[key].header)
+
+    assert has_drift(simulator)
+
+
+def test_a_recount_accepts_the_usage_of_a_quota_that_was_removed_from_the_store(simulator: QuotaSimulator) -> None:
+    simulator.put(waiting("early"))
+    simulator.put(a_shoot(machines=1))
+
+    del simulator.records[simulator.key_of(a_quota(name="early"))]
+
+    assert not has_drift(simulator)
+
+
+@pytest.mark.parametrize("successor", [None, a_quota(name="early", scope="project", selects={})])
+def test_cached_targets_are_dropped_if_their_quota_is_gone_or_has_a_selector(
+    simulator: QuotaSimulator, successor: Object | None
+) -> None:
+    simulator.put(waiting("early"))
+    binding = simulator.records[simulator.key_of(waiting())]
+    key = simulator.key_of(a_quota(name="early"))
+    views = ViewCache()
+    cached = views.charge_targets(binding, simulator.snapshots([key]))
+    record = Record(key, simulator.revision + 1, 0, encode_body(successor), NO_HEADER) if successor else None
+    known = {key: Snapshot(key, record)}
+
+    assert views.charge_targets(binding, known) == ViewCache().charge_targets(binding, known) != cached

@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.register import QUOTA
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
@@ -120,3 +121,11 @@ def test_evict_needs_a_limit_on_each_metric_of_the_budget() -> None:
     quota = with_budget({"cpus": "10", "cost": "1000"}, whenSpent="Evict")
 
     assert [fault.partition(":")[0] for fault in faults(quota)] == ["spec.metrics[cost]"]
+
+
+def test_the_average_periods_add_up_to_a_year() -> None:
+    per_year = {Period.DAY: 365, Period.WEEK: 365 / 7, Period.MONTH: 12, Period.QUARTER: 4, Period.YEAR: 1}
+
+    for period, count in per_year.items():
+        assert period.average_hours == pytest.approx(365 * 24 / count)
+    assert Period.ONCE.average_hours is None

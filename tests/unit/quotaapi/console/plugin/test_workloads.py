@@ -178,6 +178,15 @@ async def test_a_sum_that_lacks_a_limited_metric_is_not_said_to_fit(
     assert await cluster.verdict(deployment(replicas)) == verdict
 
 
+@pytest.mark.parametrize(("scope", "verdict"), [("shared", "refused"), ("project", "fits")])
+async def test_namespaces_add_up_only_under_a_shared_quota(cluster: Cluster, scope: str, verdict: str) -> None:
+    await cluster.limit(scope=scope, metrics={"requests.cpu": "4"})
+    cluster.readable["outlet"] = a_core("Namespace", "outlet")
+    pods = [a_core("Pod", "web", namespace, spec=pod_spec(3)) for namespace in ("shop", "outlet")]
+
+    assert await cluster.verdict(*pods) == verdict
+
+
 @pytest.mark.parametrize("adds_gate", [False, True])
 async def test_a_gated_pod_is_judged_without_its_gate(cluster: Cluster, adds_gate: bool) -> None:
     await cluster.limit(metrics={"requests.cpu": "4"})

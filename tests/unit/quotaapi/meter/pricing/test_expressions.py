@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from admission.meter_pricing.expression import Unpriceable
+from admission.meter_pricing.expression import TOO_EXPENSIVE, Unpriceable
 from admission.meter_pricing.keys import ObjectKey, ReferencedResource
 from admission.meter_pricing.program import Program
 from apis.meta.values import Object
@@ -74,6 +74,15 @@ def test_amounts_are_exact(charge, amount) -> None:
 )
 def test_an_amount_that_is_too_large_is_charged_as_the_largest(charge) -> None:
     assert cost_of(meter(charge), WIDGET) == nanos({"a.io/x": 2**63 - 1})
+
+
+def test_a_huge_overhead_in_a_pod_template_exceeds_the_cost_limit() -> None:
+    spec = {"overhead": {f"a.io/{number}": "1" for number in range(20_000)}}
+
+    with pytest.raises(Unpriceable) as refused:
+        cost_of(meter(charging("size(podResources(object.spec))")), WIDGET | {"spec": spec})
+
+    assert refused.value.problem == TOO_EXPENSIVE
 
 
 def test_charges_add_up_under_canonical_names() -> None:

@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 import pytest_asyncio
 
+from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA
 from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
@@ -142,6 +143,17 @@ async def test_a_quota_without_a_binding_here_is_not_found(served: Served) -> No
         with pytest.raises(StatusError, match=f'appliedquotas.+ "{name}" not found') as refused:
             await get(served, namespace, name)
         assert refused.value.code == 404
+
+
+def test_a_quota_that_is_being_deleted_denies_instead_of_evicting() -> None:
+    quota = a_quota(scope="shared", selects={})
+    budget = {"period": "Once", "metrics": {"cost": "10"}}
+    quota["spec"]["budget"] = budget | {"whenSpent": "Evict"}
+    assert applied_spec(quota)["budget"] == budget | {"whenSpent": "Evict"}
+
+    quota["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
+
+    assert applied_spec(quota)["budget"] == budget | {"whenSpent": "Deny"}
 
 
 async def test_selectors(served: Served) -> None:

@@ -19,7 +19,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.fakes.memory_backend import MemoryBackend
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.stored_registry import a_registry
-from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot, a_worker, an_object
 
 NAMESPACE = "garden-dev"
 
@@ -200,3 +200,13 @@ async def test_amounts_are_judged_like_a_new_claim(reviews: Reviews) -> None:
         with pytest.raises(StatusError) as caught:
             await answer(invalid)
         assert caught.value.code == 422
+
+
+@pytest.mark.parametrize(("cpus", "warns"), [("1", False), ("16", True), ("17", False)])
+async def test_amounts_get_a_warning_if_they_only_just_fit(reviews: Reviews, cpus: str, warns: bool) -> None:
+    spec = a_claim(metrics={"cpu": cpus})["spec"]
+    question = Decoded(an_object("QuotaReview", name="", namespace=NAMESPACE, spec=spec))
+
+    written = await reviews.served["quotareviews"].create(USER, NAMESPACE, question, WriteOptions())
+
+    assert ("warnings" in decode_json(written.json()).value["status"]) == warns

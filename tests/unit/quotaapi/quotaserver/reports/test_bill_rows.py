@@ -1,11 +1,13 @@
 """The rows of a bill: groupings, days, corrections and pages."""
 
+from datetime import timedelta
 from decimal import Decimal
 from typing import Any
 from unittest.mock import patch
 
 import pytest
 
+from admission.quota.history.spending_history import KEPT_DAYS
 from apis.garden.storage_keys import DAYS, namespace_ledgers_prefix
 from apis.garden.v1beta1.register import BILL
 from apis.meta.table import cells
@@ -271,3 +273,12 @@ async def test_the_forecast_includes_the_months_own_corrections_and_is_the_same_
 async def test_a_forecast_needs_the_cost_of_the_current_month(world: World, other: str) -> None:
     assert "forecast" in await world.bill()
     assert "forecast" not in await world.bill(other)
+
+
+@pytest.mark.parametrize(("age_days", "warns"), [(KEPT_DAYS, False), (KEPT_DAYS + 1, True)])
+async def test_a_bill_warns_if_it_begins_before_the_oldest_stored_day(world: World, age_days: int, warns: bool) -> None:
+    day = world.now.date() - timedelta(age_days)
+
+    bill = await world.bill(f"from={day}&to={day}")
+
+    assert bool(bill.get("warnings")) == warns

@@ -13,6 +13,7 @@ from quotaapi.apiserver.registry.request_options import WriteOptions
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import World, a_world, costs
 from tests.helpers.objects.builders import a_binding, a_claim, a_quota, an_object
+from tests.helpers.status_errors import raises_status
 
 DAY = "2026-01-29"
 JANUARY = "to=2026-01-31"
@@ -250,6 +251,35 @@ async def test_a_full_refund_can_be_the_rounded_amount(world: World) -> None:
     assert await refused_at(world, terms("-0.01")) == ["spec.metrics[cost]"]
     await create(world, "undo", {"undoes": "refund"})
     assert (await world.bill())["total"]["spent"] == {"cost": "463.309644444"}
+
+
+@pytest.mark.parametrize(("day", "is_listed"), [(DAY, False), ("2026-01-30", True), ("2026-01-31", False)])
+async def test_the_bill_of_one_day_lists_only_that_days_later_corrections(
+    world: World, day: str, is_listed: bool
+) -> None:
+    await spend(world, "shop", "10", "a", hours=72)
+    await create(world, "credit", terms("-1", "2026-01-30"))
+
+    assert ("laterCorrections" in await world.bill(f"from={day}&to={day}")) == is_listed
+
+
+async def test_the_days_of_a_budget_include_only_the_corrections_that_changed_it(world: World) -> None:
+    await world.have(budgeted("a"))
+    await spend(world, "shop", "50", "a")
+    await create(world, "both", terms("-20"))
+    await create(world, "bill-only", terms("-5", quotas=[]))
+
+    bill = await world.bill("interval=day", quota="garden-trial/a")
+
+    assert bill["total"]["spent"] == {"cost": "25"}
+    assert bill["budgetDays"] == [{"date": DAY, "spent": {"cost": "30"}}]
+
+
+async def test_a_refusal_names_the_largest_credit_in_cents(world: World) -> None:
+    await spend(world, "shop", "463.309644444", "a")
+
+    with raises_status(422, "463.31"):
+        await create(world, "refund", terms("-500"))
 
 
 async def test_the_preview_of_a_second_credit_mentions_the_first(world: World) -> None:
