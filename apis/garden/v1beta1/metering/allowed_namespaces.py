@@ -49,10 +49,14 @@ def allowed_namespaces(cluster: object) -> frozenset[str]:
 
 def annotated_namespaces(obj: object) -> frozenset[str]:
     """Like `allowed_namespaces`, but reads only the annotation."""
-    if not (text := text_at(obj, "metadata", "annotations", NAMESPACES_ANNOTATION)):
+    if not text_at(obj, "metadata", "annotations", NAMESPACES_ANNOTATION):
         return frozenset()
-    names = text.replace(",", " ").split()
+    names = _annotation_items(obj)
     return frozenset(names if names and UNRESTRICTED not in names else [UNRESTRICTED])
+
+
+def _annotation_items(obj: object) -> list[str]:
+    return text_at(obj, "metadata", "annotations", NAMESPACES_ANNOTATION).replace(",", " ").split()
 
 
 def namespace_errors(new: Object, old: Object | None) -> Iterator[FieldError]:
@@ -67,7 +71,7 @@ def namespace_errors(new: Object, old: Object | None) -> Iterator[FieldError]:
     if listed and annotated and annotated != set(listed):
         why = f"differs from the deprecated annotation {NAMESPACES_ANNOTATION}: remove the annotation"
         yield field_errors.invalid(_PATH, listed, why)
-    if not (listed or annotated) and (before := allowed_namespaces(old) - {UNRESTRICTED}):
+    if not (listed or _annotation_items(new)) and (before := allowed_namespaces(old) - {UNRESTRICTED}):
         why = f'the member is restricted to {some_names(sorted(before))}: list its namespaces, or ["*"] for all'
         yield field_errors.required(_PATH, why)
 

@@ -34,6 +34,7 @@ def test_a_restriction_is_only_lifted_explicitly(old: Object) -> None:
     (fault,) = faults(a_cluster(), old)
 
     assert mentions(fault, "spec.namespaces", "Required")
+    assert faults(a_cluster(" ,"), old) == [fault]
     assert faults(a_cluster(namespaces=["*"]), old) == []
 
 
