@@ -4,12 +4,12 @@ from typing import Final
 
 from admission.meter_pricing.pod_resources import amounts
 from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.common.metric_names import OF_STORAGE_CLASS
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
 
-_BETA_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
-_OF_CLASS: Final = ".storageclass.storage.k8s.io/"
+BETA_CLASS: Final = "volume.beta.kubernetes.io/storage-class"
 _STORAGE: Final = "requests.storage"
 
 
@@ -40,7 +40,7 @@ def broader_metrics(metric: str) -> tuple[str, ...]:
     """
     if metric.startswith("pvc.") and "/" not in metric:
         return (_STORAGE,)
-    name, _, general = metric.partition(_OF_CLASS)
+    name, _, general = metric.partition(OF_STORAGE_CLASS)
     if general == _STORAGE:
         return general, f"pvc.{name}"
     return (general, f"count/{general}") if general else ()
@@ -50,8 +50,8 @@ def _usage(claim: Object, size: Nanos, in_shoot: bool) -> Usage:
     size = -(-size // NANOS) * NANOS
     usage = {"persistentvolumeclaims": NANOS, _STORAGE: size}
     annotations = claim["metadata"].get("annotations") or {}
-    if name := annotations.get(_BETA_CLASS, (claim.get("spec") or {}).get("storageClassName")):
-        usage |= {f"{name}{_OF_CLASS}{key}": nanos for key, nanos in usage.items()}
+    if name := annotations.get(BETA_CLASS, (claim.get("spec") or {}).get("storageClassName")):
+        usage |= {f"{name}{OF_STORAGE_CLASS}{key}": nanos for key, nanos in usage.items()}
         if in_shoot:
             usage[f"pvc.{name}"] = size
     return usage

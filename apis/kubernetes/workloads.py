@@ -15,7 +15,9 @@ _JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-[0-9]{8}")
 """Matches the name of a CronJob's Job: the CronJob's name, followed by the scheduled time in minutes since 1970."""
 
 _REVISION_LABELS: Final = {"Deployment": "pod-template-hash", "Rollout": "rollouts-pod-template-hash"}
-"""The kinds that own ReplicaSets. Each names them by appending the value of a pod label to its own name."""
+"""Each of these kinds names its ReplicaSets by appending the value of a pod label to its own name."""
+
+REPLICA_SET_OWNERS: Final = frozenset(_REVISION_LABELS)
 
 
 class Workload(NamedTuple):

@@ -18,13 +18,13 @@ from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.claim_owners import Owner
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
-from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA, ready_condition
-from apis.garden.v1beta1.quotas.quota_fields import Scope
+from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA
+from apis.garden.v1beta1.quotas.quota_fields import READY, Scope
 from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, METER, QUOTA_CLAIM, SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import is_condition_true
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.shares import read_share
@@ -113,7 +113,7 @@ class NewestRecords:
     async def if_not_ready(self, quota: QuotaView) -> Object | None:
         record = await self._newest(quota.key)
         obj = None if record is None else record.object()
-        return None if text_at(ready_condition(obj), "status") == "True" else obj
+        return None if is_condition_true(obj, READY) else obj
 
     async def exists(self, owner: Owner) -> bool:
         def is_owner(record: Record | None) -> bool:

@@ -20,15 +20,15 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.quotaclaim import EVICTION_INDEX
 from apis.garden.v1beta1.quotas.budget import period_of
 from apis.garden.v1beta1.quotas.budget_use import uses_at
-from apis.garden.v1beta1.quotas.quota import ready_condition, selector_of
-from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Scope
+from apis.garden.v1beta1.quotas.quota import selector_of
+from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, READY, Scope
 from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, GRANTED
 from apis.garden.v1beta1.register import QUOTA, QUOTA_CLAIM, QUOTA_REQUEST, QUOTA_USAGE
 from apis.meta import metrics
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at, is_condition_true, text_at
 from apis.meta.values import Object
 from storage.interface import Reader
 
@@ -199,7 +199,7 @@ def _families(
             periods[quota] = (bounds[1] - bounds[0]).total_seconds()
         has_selector = selector_of(obj) is not None
         if has_selector:
-            ready[quota] = int((ready_condition(obj) or {}).get("status") == "True")
+            ready[quota] = int(is_condition_true(obj, READY))
         condition = enforced_condition(obj) or {}
         is_reported = has_selector or condition.get("status") == "False"
         if is_reported and condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:

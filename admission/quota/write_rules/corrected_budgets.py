@@ -23,7 +23,7 @@ from apis.meta.values import Object
 
 def budget_keys(namespace: str, quota: str) -> set[str]:
     """Returns the keys that must be locked to correct a namespace's spending against a quota."""
-    usage = usage_key(namespace, *quota.split("/"))
+    usage = usage_key(namespace, *QuotaRef.parse(quota))
     return {QuotaRef.parse(quota).key, usage, retired_spending_key(usage)}
 
 

@@ -186,7 +186,7 @@ class CorrectionChange(_BookingChange):
             yield field_errors.required("spec.quotas", detail)
         for index, quota in enumerate(named_quotas(self._correction) or ()):
             if balances.quota(QuotaRef.parse(quota).key) is None:
-                namespace, name = quota.split("/")
+                namespace, name = QuotaRef.parse(quota)
                 yield field_errors.object_not_found(f"spec.quotas[{index}].name", "Quota", name, namespace)
 
     def _warnings(self, days: CorrectedDays, *, is_divided: bool) -> Iterator[str]:

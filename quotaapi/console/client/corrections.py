@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.quota_ref import referenced_name
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta.encoding import codec
@@ -136,7 +137,7 @@ def _change(item: Object, correction: Object) -> Change:
         before=nanos_of(item["before"]),
         change=nanos_of(item["change"]),
         after=nanos_of(item["after"]),
-        quota=f"{quota['namespace']}/{quota['name']}" if quota else "",
+        quota=referenced_name(quota),
         period=Period(item["period"]).phrase if quota else "",
         hard=nanos_of(item.get("hard", "0")),
     )

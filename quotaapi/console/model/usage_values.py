@@ -4,6 +4,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import cast
 
+from apis.garden.v1beta1.common.quota_ref import referenced_name
 from apis.garden.v1beta1.wire.usagereport import RawUsageReport, RawUsageRow, RawUsageTotal
 from apis.meta.values import Object
 from quotaapi.console.model.report_values import Amounts, Report, joined_pages, parse_amounts, parse_heading
@@ -70,7 +71,7 @@ def _row(row: RawUsageRow, row_count: int = 1) -> UsageRow:
         used=parse_amounts(row.get("used", {})),
         running=parse_amounts(row.get("running", {})),
         pending=parse_amounts(row.get("pending", {})),
-        quotas=[f"{ref['namespace']}/{ref['name']}" for ref in row.get("quotaRefs", ())],
+        quotas=[referenced_name(ref) for ref in row.get("quotaRefs", ())],
         labels=row.get("labels", {}),
         count=row.get("count", 0),
         running_count=row.get("runningCount", 0),

@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import quota_of
-from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.common.quota_ref import QuotaRef, referenced_name
 from apis.garden.v1beta1.quotas.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.reports.groupings import BY_OBJECT
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
@@ -86,6 +86,6 @@ def _eviction(item: RawChargedObject) -> Eviction:
         namespace=own_namespace(item),
         pod=ref.get("name", ""),
         workload=ref.get("workload", ""),
-        quota="{namespace}/{name}".format_map(item["eviction"]["quotaRef"]),
+        quota=referenced_name(item["eviction"]["quotaRef"]),
         metric=item["eviction"]["metric"],
     )

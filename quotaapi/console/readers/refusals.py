@@ -13,7 +13,7 @@ from typing import Final, cast
 
 from apis.garden.v1beta1.common.amounts import readable
 from apis.garden.v1beta1.common.fields import Action
-from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.common.quota_ref import QuotaRef, referenced_name
 from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
@@ -155,8 +155,7 @@ def _exceeded(cause: RawRefusal | RawExceeded) -> Exceeded:
 
 
 def _quota_of(cause: RawRefusal | RawExceeded) -> str:
-    ref = cause.get("quotaRef")
-    return f"{ref['namespace']}/{ref['name']}" if ref else ""
+    return referenced_name(cause.get("quotaRef"))
 
 
 def _namespace_of(item: RawRefusal) -> str:

@@ -29,10 +29,10 @@ from apis.garden.v1beta1.gardener.cloudprofile import CLOUD_PROFILE
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
-from apis.garden.v1beta1.quotas.quota import NOT_READY, QUOTA, SELECTOR_INDEX, ready_condition
+from apis.garden.v1beta1.quotas.quota import NOT_READY, QUOTA, SELECTOR_INDEX
 from apis.garden.v1beta1.quotas.quota_fields import READY
 from apis.meta.storage.record import Record
-from apis.meta.unstructured import at
+from apis.meta.unstructured import is_condition_true
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.controllers.runtime.context import ControllerContext, PacedWriter
@@ -236,7 +236,7 @@ class _Selections:
             if record.key in faults:
                 ready = faults[record.key]
                 enforced = ready
-            elif record.key in behind and at(ready_condition(quota), "status") != "True":
+            elif record.key in behind and not is_condition_true(quota, READY):
                 ready = readiness.PROGRESSING
                 enforced = readiness.NOT_JUDGED
             else:

@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from admission.meter_pricing.program import FieldPath, Program
+from admission.meter_pricing.volume_claims import BETA_CLASS
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
 from apis.meta.encoding import codec
 from apis.meta.values import ReadOnlyObject
@@ -26,11 +27,7 @@ _BUILT_IN: Final = {
         "{}.spec.?initContainers.orValue([]).map(c, c.?resources)",
         "{}.spec.?resources",
     ),
-    VOLUME_CLAIMS: (
-        "{}.spec.?resources",
-        "{}.spec.?storageClassName",
-        "{}.metadata.?annotations[?'volume.beta.kubernetes.io/storage-class']",
-    ),
+    VOLUME_CLAIMS: ("{}.spec.?resources", "{}.spec.?storageClassName", f"{{}}.metadata.?annotations[?'{BETA_CLASS}']"),
     SERVICES: (
         "{}.spec.?type",
         "{}.spec.?allocateLoadBalancerNodePorts",

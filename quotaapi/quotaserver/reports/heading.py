@@ -28,7 +28,7 @@ def heading(
     scope = request.scope
     namespace = scope.namespace if scope.access is Access.NAMESPACE else ""
     if scope.access is Access.QUOTA:
-        namespace, name = scope.quota.split("/")
+        namespace, name = QuotaRef.parse(scope.quota)
     sizes = _declared_sizes(scope, quotas)
     ordered = sorted(metrics, key=lambda metric: (metric != COST, metric))
     currency = sources.dependencies.currency

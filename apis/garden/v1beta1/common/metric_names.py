@@ -61,7 +61,7 @@ _CLASS = re.compile(CLASS_PATTERN)
 _LABEL = "[a-z0-9]([-a-z0-9]*[a-z0-9])?"
 _QUALIFIED = re.compile(rf"{_LABEL}(\.{_LABEL})*/[A-Za-z0-9]([-_.A-Za-z0-9]*[A-Za-z0-9])?")
 _HUGE_PAGES = re.compile(r"(requests\.)?(hugepages-[0-9]+[KMG]i)")
-_OF_STORAGE_CLASS = ".storageclass.storage.k8s.io/"
+OF_STORAGE_CLASS = ".storageclass.storage.k8s.io/"
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,10 +188,10 @@ def _qualified(name: str) -> QuotaMetric:
 
     The unit is known for the names that Kubernetes defines. For other names, it is guessed from the suffix.
     """
-    counts = (f"{_OF_STORAGE_CLASS}persistentvolumeclaims", DEVICES_OF_CLASS)
+    counts = (f"{OF_STORAGE_CLASS}persistentvolumeclaims", DEVICES_OF_CLASS)
     if name.startswith("count/") or name.endswith(counts):
         return _COUNT
-    sizes = (f"{_OF_STORAGE_CLASS}requests.storage", "/memory", "/storage")
+    sizes = (f"{OF_STORAGE_CLASS}requests.storage", "/memory", "/storage")
     return _SIZE if name.endswith(sizes) else _AMOUNT
 
 

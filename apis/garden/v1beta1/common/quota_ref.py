@@ -42,3 +42,8 @@ class QuotaRef(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
+
+
+def referenced_name(field: ReadOnlyObject | None) -> str:
+    """Returns the full name in an API field such as `quotaRef`, or an empty string if the field is absent."""
+    return str(QuotaRef(field["namespace"], field["name"])) if field else ""

@@ -9,6 +9,7 @@ from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.fields import EXPIRING, amounts_text, metric_name_errors
 from apis.garden.v1beta1.common.label_selector import label_errors
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, canonical_metric
+from apis.garden.v1beta1.common.quota_ref import referenced_name
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.metering.claim_owners import (
@@ -249,8 +250,7 @@ def _binding_keys(claim: Object) -> tuple[str, ...]:
 
 def evicting_quota(claim: Object) -> str:
     """Returns the `NAMESPACE/NAME` of the quota that is about to evict a claim's pod, or an empty string."""
-    ref = dict_at(claim, "status", "eviction", "quotaRef")
-    return f"{ref['namespace']}/{ref['name']}" if ref else ""
+    return referenced_name(dict_at(claim, "status", "eviction", "quotaRef"))
 
 
 def _eviction_index(claim: Object) -> tuple[str, ...]:

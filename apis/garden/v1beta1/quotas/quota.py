@@ -41,7 +41,7 @@ from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Struct
 from apis.meta.storage.record import Header
 from apis.meta.types.selectors import LabelSelector
-from apis.meta.unstructured import at, dict_at, find_condition, own_namespace, text_at
+from apis.meta.unstructured import at, dict_at, find_condition, is_condition_true, own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
 _METRICS = "spec.metrics"
@@ -90,7 +90,7 @@ def ready_condition(quota: Object | None) -> Object | None:
 def _selector_index(quota: Object) -> tuple[str, ...]:
     if selector_of(quota) is None:
         return ()
-    return (READY if at(ready_condition(quota), "status") == "True" else NOT_READY,)
+    return (READY if is_condition_true(quota, READY) else NOT_READY,)
 
 
 def _volume_index(quota: Object) -> tuple[str, ...]:

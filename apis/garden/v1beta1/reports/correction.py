@@ -11,6 +11,7 @@ from typing import Final
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.fields import MAX_METRICS, metric_name_errors, quota_reference
 from apis.garden.v1beta1.common.metric_names import canonical_metric
+from apis.garden.v1beta1.common.quota_ref import referenced_name
 from apis.garden.v1beta1.quotas.budget import UNITS_DOC, spending_text
 from apis.group import GARDEN_V1BETA1
 from apis.meta import field_errors
@@ -113,7 +114,7 @@ _STATUS = Struct(
 def named_quotas(correction: Object) -> list[str] | None:
     """Returns a valid Correction's `spec.quotas` as `namespace/name`, or None if the default applies."""
     quotas = correction["spec"].get("quotas")
-    return None if quotas is None else [f"{quota['namespace']}/{quota['name']}" for quota in quotas]
+    return None if quotas is None else [referenced_name(quota) for quota in quotas]
 
 
 def days_of(text: str) -> tuple[date, date]:

@@ -7,6 +7,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.amounts import readable
 from apis.garden.v1beta1.common.fields import Action, quota_reference
+from apis.garden.v1beta1.common.quota_ref import referenced_name
 from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT, BUDGET_TOO_SMALL, QUOTA_EXCEEDED
 from apis.garden.v1beta1.reports.groupings import Groupings
 from apis.garden.v1beta1.reports.parameters import FILTER_PARAMETERS, WATCH_INSTEAD, day_parameters, page_parameters
@@ -77,8 +78,7 @@ _FIELDS: Final = {
 
 
 def _quota_cell(refusal: Object, _header: object) -> str:
-    ref = refusal.get("quotaRef")
-    return f"{ref['namespace']}/{ref['name']}" if ref else ""
+    return referenced_name(refusal.get("quotaRef"))
 
 
 def _requested_cell(refusal: Object, _header: object) -> str:

@@ -12,6 +12,7 @@ from typing import Final
 from admission.quota.model.usage import Usage
 from apis.kubernetes.nodes import PLACEMENT_FIELDS, may_run_on, with_daemon_tolerations
 from apis.kubernetes.pods import is_gated
+from apis.kubernetes.workloads import REPLICA_SET_OWNERS
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_readable
@@ -71,7 +72,7 @@ class WorkloadReview:
         if self._workload["kind"] != "CronJob" and at(self._workload, "spec", "strategy", "type") != "Recreate":
             surge = workloads.max_surge(self._workload, replicas)
             need.surge.update(rollout_surge(replica, replicas - len(kept), old, surge))
-            if self._workload["kind"] in ("Deployment", "Rollout") and replicas > len(kept):
+            if self._workload["kind"] in REPLICA_SET_OWNERS and replicas > len(kept):
                 need.terminating.update(summed(old))
         self._describe(replicas, len(pods))
         if price.admitted and len(kept) < replicas:

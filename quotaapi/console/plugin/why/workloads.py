@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from apis.kubernetes.pods import is_gated, without_gates
-from apis.kubernetes.workloads import service_of
+from apis.kubernetes.workloads import REPLICA_SET_OWNERS, service_of
 from apis.meta.unstructured import at, controller_of, dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.plugin.why.manifest import name_of, title_of
@@ -95,7 +95,7 @@ def max_surge(workload: Object, replicas: int) -> int:
         return replicas  # The old version stays at its full size until the new one has taken over.
     surge = at(strategy, "canary" if "canary" in strategy else "rollingUpdate", "maxSurge")
     if surge is None:
-        surge = "25%" if workload["kind"] in ("Deployment", "Rollout") else 0
+        surge = "25%" if workload["kind"] in REPLICA_SET_OWNERS else 0
     return -(-replicas * int(surge.removesuffix("%")) // 100) if isinstance(surge, str) else int(surge)
 
 

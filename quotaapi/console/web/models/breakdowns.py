@@ -61,7 +61,7 @@ class Filters:
         filters = cls(path, {name: query[name] for name in _KEPT if query.get(name)})
         if filters.namespace and dns1123_label(filters.namespace):
             raise ConsoleError(f'There is no namespace "{filters.namespace}".', 404)
-        owner, _, name = filters.quota.partition("/")
+        owner, name = QuotaRef.parse(filters.quota)
         if filters.quota and (dns1123_label(owner) or dns1123_subdomain(name)):
             raise ConsoleError("Name the quota with its namespace, as in platform/research.", 404)
         if filters.label and not is_label_filter(filters.label):

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Generic
 
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.report_values import partial_note, scope_words
@@ -88,7 +89,7 @@ async def related_pages(visit: Visit, filters: Filters) -> dict[str, str]:
         applied = await if_allowed(quota_reader.quotas_of_namespace(visit, namespace))
         return {"Namespace details": f"/namespaces/{namespace}"} if applied else {}
     if quota:
-        owner, _, name = quota.partition("/")
+        owner, name = QuotaRef.parse(quota)
         if await if_allowed(visit.items("quotas", owner, f"metadata.name={name}")):
             return {"Quota details": f"/quotas/{quota}"}
     return {}

@@ -141,7 +141,7 @@ async def _require_one_meaning(visit: Visit, bill: Bill) -> None:
     The form then gets a checkbox with which the user can choose the namespace.
     """
     for quota in await _billed_quotas(visit, bill.period):
-        owner, _, name = quota.partition("/")
+        owner, name = QuotaRef.parse(quota)
         if name == bill.namespace:
             of_quota = await read_bill(visit, BillQuery(bill.period, quota=QuotaRef(owner, name)))
             if any(row.name != name for row in of_quota.listed_rows):
