@@ -56,8 +56,7 @@ async def desired_objects(client: KubeClient, member: Member, namespaces: Sequen
         raise JoinFailed(f"--namespaces: create these namespaces on the hub first: {', '.join(missing)}")
     identity = member.identity(allowed, shoot)
     return [
-        # During an upgrade, and after a rollback, some servers read only the annotation.
-        member.metered_cluster(allowed, annotated=bool(annotated_namespaces(stored))),
+        member.metered_cluster(allowed, stored),
         *(obj for obj in identity if obj["metadata"].get("namespace") not in missing),
     ]
 

@@ -4,8 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from apis.garden.v1beta1.metering.allowed_namespaces import NAMESPACES_ANNOTATION, UNRESTRICTED
+from apis.garden.v1beta1.metering.allowed_namespaces import NAMESPACES_ANNOTATION, UNRESTRICTED, annotated_namespaces
 from apis.group import GARDEN_V1BETA1, GROUP
+from apis.meta.unstructured import list_at
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
 
@@ -36,16 +37,19 @@ class Member:
         """The query that selects the member's objects in a list."""
         return {"labelSelector": f"{LABEL}={self.name}"}
 
-    def metered_cluster(self, namespaces: Sequence[str] = (), *, annotated: bool = False) -> Object:
+    def metered_cluster(self, namespaces: Sequence[str] = (), stored: Object | None = None) -> Object:
         """Returns the MeteredCluster with only its namespaces, so that applying it keeps the other settings.
 
-        If `annotated` is set, the namespaces are in the deprecated annotation too.
+        If the `stored` object has the deprecated annotation, this updates it and doesn't add the field. Older servers
+        would refuse the field, and a manifest in Git could no longer change the annotation alone.
         """
         listed = list(namespaces) or [UNRESTRICTED]
         metadata: Object = {"name": self.name}
-        if annotated:
-            metadata["annotations"] = {NAMESPACES_ANNOTATION: ",".join(listed)}
         spec = {"namespaces": listed}
+        if annotated_namespaces(stored):
+            metadata["annotations"] = {NAMESPACES_ANNOTATION: ",".join(listed)}
+            if not list_at(stored, "spec", "namespaces"):
+                spec = {}
         return {"apiVersion": str(GARDEN_V1BETA1), "kind": "MeteredCluster", "metadata": metadata, "spec": spec}
 
     def identity(self, namespaces: Sequence[str], shoot: tuple[str, str] | None) -> list[Object]:

@@ -69,7 +69,8 @@ def namespace_errors(new: Object, old: Object | None) -> Iterator[FieldError]:
                 yield field_errors.invalid(f"{_PATH}[{index}]", name, why)
     annotated = annotated_namespaces(new)
     if listed and annotated and annotated != set(listed):
-        why = f"differs from the deprecated annotation {NAMESPACES_ANNOTATION}: remove the annotation"
+        removal = f"kubectl annotate meteredcluster {text_at(new, 'metadata', 'name')} {NAMESPACES_ANNOTATION}-"
+        why = f"differs from the deprecated annotation {NAMESPACES_ANNOTATION}: remove that with `{removal}`"
         yield field_errors.invalid(_PATH, listed, why)
     if not (listed or _annotation_items(new)) and (before := allowed_namespaces(old) - {UNRESTRICTED}):
         why = f'the member is restricted to {some_names(sorted(before))}: list its namespaces, or ["*"] for all'

@@ -57,10 +57,11 @@ async def test_the_user_has_to_choose_if_the_object_and_the_roles_differ(granted
 
 
 @pytest.mark.parametrize(("flag", "expected"), [(None, "maps"), (["shop"], "shop"), ([], "*")])
-async def test_an_existing_annotation_stays_correct_for_older_servers(flag, expected: str) -> None:
-    stored = {"metadata": {"name": "east", "annotations": {NAMESPACES_ANNOTATION: "maps"}}}
+@pytest.mark.parametrize("spec", [{}, {"namespaces": ["maps"]}])
+async def test_an_existing_annotation_stays_correct_for_older_servers(flag, expected: str, spec) -> None:
+    stored = {"metadata": {"name": "east", "annotations": {NAMESPACES_ANNOTATION: "maps"}}, "spec": spec}
 
     cluster, *_ = await desired_objects(a_hub_with(EAST.identity(["maps"], None), stored), EAST, flag)
 
-    assert cluster["spec"]["namespaces"] == [expected]
+    assert cluster["spec"] == ({"namespaces": [expected]} if spec else {})
     assert cluster["metadata"]["annotations"] == {NAMESPACES_ANNOTATION: expected}
