@@ -124,6 +124,7 @@ class Load:
         self._team = team
         self._query = {"timeout": f"{deadline_seconds}s"}
         self._random = random.Random(0)
+        self._deleted: set[str] = set()
         self.is_stopped = False
         self.created = self.refused = self.failed = 0
         self.uncharged: set[tuple[str, str]] = set()
@@ -168,14 +169,18 @@ class Load:
         # The quota fills first. Some pods always stay, so that there is something to get wrong in the end.
         if self.refused and len(pods := [*(await self.pods()).values()]) > LIMIT // 4:
             namespace, name = self._random.choice(pods)
-            await self._api.request("DELETE", f"{pods_in(namespace)}/{name}")
+            answer = await self._api.request("DELETE", f"{pods_in(namespace)}/{name}")
+            if answer.status == 200:
+                self._deleted.add(answer.body["metadata"]["uid"])
             await asyncio.sleep(0.1)  # slower than the creates, so that the quota fills
 
     async def _check(self) -> None:
         """Looks for a pod that exists before and after the claims are listed, but has none."""
         before = await self.pods()
         refs = [claim["spec"]["objectRef"] for claim in await self._list(f"{GROUP_PATH}/quotaclaims")]
-        lasting = {before[uid] for uid in before.keys() & (await self.pods()).keys()}
+        # After a pause, kube-apiserver's etcd client can repeat a create that has succeeded. A deleted pod then
+        # returns with its old uid, without passing admission.
+        lasting = {before[uid] for uid in before.keys() & (await self.pods()).keys() if uid not in self._deleted}
         self.uncharged |= lasting - {(ref["namespace"], ref["name"]) for ref in refs}
 
     async def _list(self, path: str) -> list[Object]:
