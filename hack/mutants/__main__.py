@@ -32,15 +32,18 @@ def _load(name: str) -> dict[str, Any]:
     return dict(orjson.loads(path.read_bytes())) if path.exists() else {}
 
 
-def _update(name: str, entries: dict[str, Any]) -> None:
-    Path(f"{name}.json").write_bytes(orjson.dumps(_load(name) | entries))
+def _save(name: str, entries: dict[str, Any]) -> None:
+    Path(f"{name}.json").write_bytes(orjson.dumps(entries))
 
 
 def _trace(tests: Sequence[str]) -> None:
     with replaced(Probes(modules()).sources):
         outcomes = run_tests("-m", "not slow and not exhaustive", *tests)
     passed = {test: outcome for test, outcome in outcomes.items() if not outcome.error}
-    _update("traces", passed)
+    # Earlier traces may have parameters that a test no longer has, and pytest would refuse those.
+    functions = {test.partition("[")[0] for test in outcomes}
+    others = {test: trace for test, trace in _load("traces").items() if test.partition("[")[0] not in functions}
+    _save("traces", others | passed)
     print(f"{len(passed)} of {len(outcomes)} tests passed, and will be used. See {Path('pytest.log').resolve()}.")
 
 
@@ -98,7 +101,7 @@ def _draw(seed: int, size: int) -> None:
     unused = sorted(sites.keys() - _load("results").keys())
     drawn = (chance.choice(sites[site]) for site in chance.sample(unused, min(2 * size, len(unused))))
     chosen = islice(filter(Mutant.compiles, drawn), size)
-    _update("results", {mutant.site: {"seed": seed, "mutant": list(mutant)} for mutant in chosen})
+    _save("results", _load("results") | {mutant.site: {"seed": seed, "mutant": list(mutant)} for mutant in chosen})
 
 
 def _results(seed: int) -> dict[str, Any]:
@@ -119,7 +122,7 @@ def _sample(seed: int, size: int) -> None:
             result.update(_attack(mutant, "further" if number else "closest", tests))
             if result["verdict"] != "survived":
                 break
-        _update("results", {site: result})
+        _save("results", _load("results") | {site: result})
         print(f"{site} {mutant.operator}: {result['verdict']}", flush=True)
     for verdict, count in Counter(result["verdict"] for result in _results(seed).values()).most_common():
         print(f"{count:4} {verdict}")
