@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from admission.meter_pricing.quote import FIELD_MANAGER
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.meta import errors
@@ -25,6 +26,7 @@ from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook.handler import Webhook
 from tests.helpers.clients.api import path_of
+from tests.helpers.facts import mentions
 from tests.helpers.fakes import kube_apiserver
 from tests.helpers.meter.metered_cluster import MeteredCluster
 from tests.helpers.monitoring.metrics import Counted
@@ -70,13 +72,15 @@ class Scene:
         await until(lambda: self.inventory.objects.is_watching)
         return watches
 
-    async def review_create(self) -> Object:
-        """Sends the webhook a new pod `web-0`, which is never stored, and returns the response."""
-        pod = a_pod("web-0", self.team, {"cpu": "1"})
+    async def review_create(self, name: str = "web-0", *, cpu: str = "1", job: str = "", **fields: object) -> Object:
+        """Sends the webhook a new pod, which is never stored, and returns the response."""
+        pod = a_pod(name, self.team, {"cpu": cpu})
         pod["metadata"]["uid"] = "the-next-pod"
+        if job:
+            pod["metadata"]["ownerReferences"] = [{"kind": "Job", "name": job, "uid": job, "controller": True}]
         request = {"resource": {"version": "v1", "resource": "pods"}, "operation": "CREATE"}
         webhook = Webhook(self.context, {"pods": self.inventory})
-        return await webhook.respond(request | {"object": pod})
+        return await webhook.respond(request | {"object": pod, **fields})
 
     async def charge_a_pod(self) -> None:
         """Creates the pod `web-0`, and lets a controller charge it."""
@@ -299,3 +303,65 @@ async def test_a_pod_keeps_its_gpus_until_the_schedulers_claim_has_taken_them_ov
     scene.start(controller.run())
     await until(lambda: scene.key not in scene.inventory.claims.values)
     assert devices.claims.values[key].state.charged[gpu] == 4 * 10**9
+
+
+async def test_a_job_whose_pods_are_never_stored_reserves_quota_for_only_one(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await scene.watch_pods()
+    assert (await scene.review_create("train-1", job="train"))["allowed"]
+    monkeypatch.setattr("quotaapi.meter.webhook.handler.MAX_WAIT_SECONDS", 0)
+
+    retry = await scene.review_create("train-2", job="train")
+
+    assert not retry["allowed"]
+    assert mentions(retry["status"]["message"], "train-1", "Job")
+    assert await scene.metered.used(scene.team) == {"pods": "1"}
+
+
+async def test_the_plugins_dry_run_gets_a_quote_and_reserves_nothing(scene: Scene) -> None:
+    await scene.watch_pods()
+
+    response = await scene.review_create(job="train", dryRun=True, options={"fieldManager": FIELD_MANAGER})
+
+    assert response["warnings"] == ["charged: count/pods=1,pods=1,requests.cpu=1"]
+    assert await scene.metered.api.items("QuotaClaim", scene.team) == []
+
+
+async def test_a_refusal_says_if_only_reserved_claims_are_in_the_way(scene: Scene) -> None:
+    await scene.metered.api.patch("Quota", scene.team, "quota", {"spec": {"metrics": {"quotaclaims": "1"}}})
+    await scene.watch_pods()
+    await scene.review_create()
+    await until(lambda: scene.key in scene.inventory.claims.values)
+
+    refused = await scene.review_create("web-1")
+
+    assert mentions(refused["status"]["message"], "quotaclaims", "reserved")
+
+
+async def test_a_refused_claim_is_no_longer_reported_once_its_pod_is_gone(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await scene.watch_pods()
+    scene.deny_claims({"kind": "Status", "code": 403, "reason": "Forbidden", "message": "denied"}, monkeypatch)
+    scene.start(scene.controller.run())
+    await scene.metered.create_pod("web-0", scene.team)
+    await until(lambda: scene.key in scene.controller.refused)
+
+    await scene.delete_the_pod()
+    await until(lambda: scene.key not in scene.inventory.changes.unsettled())
+
+    assert scene.controller.refused == {}
+
+
+async def test_a_reservation_keeps_its_workload_when_the_previous_pod_is_released(scene: Scene) -> None:
+    await scene.watch_pods()
+    await scene.charge_a_pod()
+    await scene.delete_the_pod()
+    await scene.review_create(cpu="500m", job="train")
+    await until(lambda: scene.inventory.claims.values[scene.key].state.requests)
+
+    assert await scene.first_result() == "kept"
+
+    (claim,) = await scene.metered.api.items("QuotaClaim", scene.team)
+    assert claim["spec"]["objectRef"]["workload"] == "Job/train"

@@ -67,3 +67,12 @@ async def test_an_object_that_has_never_been_priced_cannot_resume(scene: Scene) 
     assert mentions((await review_update(scene, stored, paused=False))["status"]["message"], "budget", CPU)
     await scene.change_quota(budget=None)
     assert (await review_update(scene, stored, paused=False))["allowed"]
+
+
+async def test_an_unpriced_object_can_change_its_metadata_and_status_but_not_gain_a_field(scene: Scene) -> None:
+    amount = "{'small': 1}[object.type] * object.?replicas.orValue(1) + object.?status.extra.orValue(0)"
+    stored = await metered_secret(scene, {"charges": [{"metrics": f"{{'{CPU}': {amount}}}"}]})
+    labelled = stored["metadata"] | {"labels": {"team": "a"}}
+
+    assert (await review_update(scene, stored, metadata=labelled, status={"extra": 1}))["allowed"]
+    assert not (await review_update(scene, stored, replicas=100))["allowed"]

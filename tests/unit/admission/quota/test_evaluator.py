@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping
+from datetime import timedelta
 
 import pytest
 
@@ -71,6 +72,18 @@ async def test_two_replicas_admit_exactly_what_fits() -> None:
         admitted = await burst([one, two], 60)
 
         assert admitted == 10
+
+
+@pytest.mark.parametrize(("lag_seconds", "reports"), [(60, 0), (61, 1)])
+async def test_a_clock_is_reported_if_it_is_more_than_a_minute_behind_a_ledger(
+    one: Replica, counted, lag_seconds: int, reports: int
+) -> None:
+    await one.put(nth_shoot(1))
+    one.now -= timedelta(seconds=lag_seconds)
+
+    await one.put(nth_shoot(2))
+
+    assert counted("quotaapi_ledger_clock_behind_total") == reports
 
 
 async def test_a_dry_run_is_judged_and_not_stored(one: Replica) -> None:

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from admission.plugins.gardener.expiration_annotation import ExpirationAnnotation
-from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from tests.helpers.in_process.plugins import annotations_of, deleting
@@ -58,6 +58,13 @@ async def test_the_clock_extends_no_life(lookups: FakeLookups) -> None:
     later = shoot_with(annotations={EXPIRATION: "2019-04-15T12:00:01Z"})
     with raises_status(422, LATEST, causes=INVALID_EXPIRATION):
         await lending(lookups).admit(updating(later, old))
+
+
+async def test_moving_the_creation_time_along_with_the_expiration_extends_nothing(lookups: FakeLookups) -> None:
+    lookups.quotas = [a_quota("a", days=14)]
+    moved = shoot_with(annotations={CREATION_TIME: "2019-05-01T12:00:00Z", EXPIRATION: "2019-05-15T12:00:00Z"})
+    with raises_status(422, LATEST, causes=INVALID_EXPIRATION):
+        await lending(lookups).admit(updating(moved, shoot_with(annotations={EXPIRATION: LATEST})))
 
 
 @pytest.mark.parametrize("old", [None, shoot_with(annotations={EXPIRATION: LATEST})])

@@ -7,7 +7,7 @@ from itertools import count
 
 import pytest
 
-from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict
+from apis.meta.storage.transaction import Committed, Snapshot, Transaction, TransactionConflict
 from tests.helpers.fakes.clock import VirtualLoop, loop_time
 from tests.helpers.fakes.memory_backend import MemoryBackend
 from tests.helpers.in_process.replica import Replica, nth_shoot, prepare, replica
@@ -78,3 +78,28 @@ def test_a_replica_stops_waiting_once_the_other_is_idle() -> None:
         assert has_waited == [True, True, False, False, False]
 
     simulate(scenario, commit_seconds)
+
+
+def test_a_conflict_over_an_object_costs_one_pause_and_no_turn() -> None:
+    commit_seconds = 0.01
+    jitter = 0.5
+    backend = MemoryBackend()
+    conflicts = [True]
+
+    async def commit(transaction: Transaction) -> Committed:
+        await asyncio.sleep(commit_seconds)
+        shoots = {key: Snapshot(key, None) for key in transaction.guards if "/shoots/" in key}
+        if shoots and conflicts and conflicts.pop():
+            raise TransactionConflict(shoots, backend.revision)
+        return await backend.commit(transaction)
+
+    async def run() -> list[float]:
+        async with replica(backend, commit, retries=0, jitter=lambda: jitter) as one:
+            await prepare(one)
+            return [await create(one), await create(one)]
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        waits = runner.run(run())
+
+    pause_seconds = (1 + jitter) * commit_seconds
+    assert waits == pytest.approx([2 * commit_seconds + pause_seconds, commit_seconds])

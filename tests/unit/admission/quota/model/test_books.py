@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from admission.quota.history.month_records import days_in
 from admission.quota.model.books import Books, Owners
 from admission.quota.model.selection import MAX_QUOTAS
-from admission.quota.model.spending import DAY, MAX_IDLE_NAMES, millis_of
+from admission.quota.model.spending import DAY, HOUR, MAX_IDLE_NAMES, millis_of
 from apis.garden.storage_keys import ACCOUNT_INDEX, DAYS, IDLE_SPENDING, namespace_ledger_key
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.types.quantity import NANOS
@@ -33,6 +33,13 @@ def test_days_without_a_write_share_one_span() -> None:
 
     assert len(later.ended) == 2
     assert [hours // NANOS for _, hours in all_days(later)] == [12, 24, 24, 24, 12]
+
+
+def test_a_day_whose_spending_rounds_to_nothing_is_left_out() -> None:
+    books = Books(NOON, {"cpu": Nanos(1)}, Owners())
+
+    assert all_days(books.advanced(NOON + HOUR - 1)) == []
+    assert all_days(books.advanced(NOON + HOUR)) == [(date(2028, 2, 27), 1)]
 
 
 @given(st.lists(st.integers(-DAY, 9 * DAY), max_size=8), st.integers(1, 10**25))

@@ -13,7 +13,7 @@ from apis.meta.storage.record import NO_HEADER, Record, encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.values import Object
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
-from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
 from tests.helpers.status_errors import raises_status
 
 LATE = "garden.sapcloud.io/quotas/garden-trial/late"
@@ -160,3 +160,25 @@ def test_cached_targets_are_dropped_if_their_quota_is_gone_or_has_a_selector(
     known = {key: Snapshot(key, record)}
 
     assert views.charge_targets(binding, known) == ViewCache().charge_targets(binding, known) != cached
+
+
+def test_cached_targets_are_reused_while_their_quota_keeps_its_scope(simulator: QuotaSimulator) -> None:
+    simulator.put(waiting("early"))
+    binding = simulator.records[simulator.key_of(waiting())]
+    known = simulator.snapshots([simulator.key_of(a_quota(name="early"))])
+    views = ViewCache()
+
+    assert views.charge_targets(binding, known) is views.charge_targets(binding, known)
+
+
+def test_a_recount_leaves_the_usage_of_a_deleted_quota_to_the_leader(simulator: QuotaSimulator) -> None:
+    quota = a_quota(name="team", scope="shared", selects={})
+    quota["metadata"]["uid"] = "1"
+    simulator.namespaces.put("garden-dev", {})
+    simulator.put(quota)
+    simulator.put(a_claim(metrics={"cpu": "1"}, binding=None))
+
+    simulator.delete("Quota", "garden-trial", "team")
+
+    assert simulator.usages_of("garden-trial", "team", 1)
+    assert not has_drift(simulator)

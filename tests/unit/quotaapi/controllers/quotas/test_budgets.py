@@ -303,3 +303,14 @@ async def test_a_lifetime_that_is_set_during_the_grace_applies_afterwards(scene:
 
     assert await scene.annotations() == {EXPIRATION: at(240)}
     assert "budget" not in await scene.status()
+
+
+async def test_a_shoot_that_has_its_deadline_causes_no_more_admissions(scene: Scene, counted) -> None:
+    await scene.begin(expiring())
+    await scene.advance(SPENT)
+    assert SPENT_BUDGETS in await scene.annotations()
+    before = counted("quotaapi_admission_batches_total")
+
+    await reconcile_all(budget_deadlines, scene.context, timedelta(hours=GRACE))
+
+    assert counted("quotaapi_admission_batches_total") == before

@@ -10,7 +10,7 @@ from admission.meter_pricing.program import Program
 from apis.meta.values import Object
 from quotaapi.meter.pricing.pricer import Pricer
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_meter
+from tests.helpers.objects.builders import a_meter, a_pod
 from tests.helpers.objects.prices import cost_of, lookup_in, nanos
 
 SPEC = {"replicas": 3, "size": "10Gi", "cpu": 0.5, "class": "fast", "pools": {"a": 1, "b": 2}}
@@ -83,6 +83,24 @@ def test_a_huge_overhead_in_a_pod_template_exceeds_the_cost_limit() -> None:
         cost_of(meter(charging("size(podResources(object.spec))")), WIDGET | {"spec": spec})
 
     assert refused.value.problem == TOO_EXPENSIVE
+
+
+def test_a_pod_template_needs_exactly_its_cost() -> None:
+    """If a release raises this cost, large objects that used to be admitted can't be priced."""
+    program = Program(meter({"metrics": "podResources(object.spec)"})["spec"])
+    pod = a_pod("web", "dev", {"cpu": "1"})
+
+    assert program.evaluate(pod, lookup_in(), cost_limit=349) == nanos({"requests.cpu": "1"})
+    with pytest.raises(Unpriceable):
+        program.evaluate(pod, lookup_in(), cost_limit=348)
+
+
+def test_a_reference_finds_an_object_with_the_longest_possible_name() -> None:
+    name = "x" * 253
+
+    assert cost_of(reading("references.plan.spec.size"), WIDGET | {"spec": {"class": name}}, plan(name, 2)) == nanos(
+        {"a.io/x": 2}
+    )
 
 
 def test_charges_add_up_under_canonical_names() -> None:

@@ -2,11 +2,13 @@
 
 from collections.abc import AsyncIterator, Mapping
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 import pytest_asyncio
 import yaml
 
+from admission.quota.write_rules.charged_change import ChargedChange
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded, decode_json, encode
@@ -106,6 +108,13 @@ async def test_the_stored_shoot_itself_shows_how_far_it_can_grow(reviews: Review
 
     assert status["workers"] == [{"name": "worker", "largestAutoScalerMax": 10}]
     assert status["quotas"][0]["metrics"]["cpu"]["requested"] == "0"
+
+
+async def test_the_largest_size_of_a_stored_shoot_is_found_without_a_long_search(reviews: Reviews) -> None:
+    with patch.object(ChargedChange, "judge", autospec=True, side_effect=ChargedChange.judge) as judge:
+        await reviews.answer(shoot("stored", machines=2))
+
+    assert judge.call_count <= 5
 
 
 async def test_without_a_limit_the_schema_has_the_largest_number(reviews: Reviews) -> None:
