@@ -43,7 +43,7 @@ class Probes(ast.NodeTransformer):
         self.sources: dict[Path, str] = {}
         for module in modules:
             self._module = module
-            self.sources[module] = ast.unparse(self.visit(ast.parse(module.read_text())))
+            self.sources[module] = ast.unparse(self.generic_visit(ast.parse(module.read_text())))
         _HITS.write_bytes(bytes(_SIZE))
         Path("probe_hits.py").write_text(_MODULE.format(path=str(_HITS.resolve())))
 
