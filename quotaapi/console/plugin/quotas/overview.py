@@ -40,14 +40,18 @@ async def show(session: Session, view: View, only: Choice) -> None:
     is printed.
     """
     quotas = await chosen_quotas(session, only)
-    applied = None if only else cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
+    listed = await if_allowed(quota_reader.listed_bindings(session, session.namespace))
+    only_lists_quotas = not session.namespace and quotas is not None
+    applied = None
+    # A list of quotas only needs these for the warnings about bindings.
+    if not only and (not only_lists_quotas or listed != []):
+        applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
     if quotas is None and applied is None:
         raise no_access("quotas", session)
-    listed = await if_allowed(quota_reader.listed_bindings(session, session.namespace))
     bindings = listed if listed and applied is not None else []
     for warning in binding_warnings(applied or (), bindings):
         note(f"Warning: {warning}")
-    if not session.namespace and quotas is not None:
+    if only_lists_quotas:
         applied = None
     everything: list[RawAnyQuota] = [*(applied or ()), *(quotas or ())]
     warn_of_unenforced(everything)
