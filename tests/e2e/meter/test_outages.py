@@ -51,20 +51,25 @@ async def listed_gaps(api: Api) -> list[Object] | None:
     return list_at(answer.body["items"][0], "gaps") if answer.status == 200 else None
 
 
+async def cluster_wide_gaps(api: Api) -> list[Object]:
+    """Leaves out the gap that a namespace gets as well if an outage begins before a new meter has checked it."""
+    return [gap for gap in await listed_gaps(api) or () if "affectedNamespaces" not in gap]
+
+
 @asynccontextmanager
 async def becomes_a_gap(api: Api) -> AsyncIterator[None]:
     """Checks that the bill gains one gap, which matches the duration of the block to within a minute."""
-    before = await listed_gaps(api) or []
+    before = await cluster_wide_gaps(api)
     start = utc_now()
     yield
     end = utc_now()
 
     async def has_ended() -> bool:
-        gaps = await listed_gaps(api) or []
+        gaps = await cluster_wide_gaps(api)
         return len(gaps) > len(before) and "endTime" in gaps[-1]
 
     await until(has_ended, seconds=TIMEOUT_SECONDS)
-    *earlier, gap = await listed_gaps(api) or []
+    *earlier, gap = await cluster_wide_gaps(api)
     print(f"the outage from {start} to {end} is listed as {gap}")  # noqa: T201 -- pytest shows it on request
     assert earlier == before
     assert abs(parse_rfc3339(gap["startTime"]) - start) < timedelta(minutes=1)
