@@ -230,7 +230,8 @@ async def _of_namespaces_that_mention(
     accounts = {
         account
         for account, own in books.items()
-        if any(label_value in part.owners.labels.values() for part in (own, *own.ended))
+        if label_value in own.owners.labels.values()
+        or any(label_value in span.owners.labels.values() for span in own.ended)
     }
     encoded = codec.encode(label_value)
     async for some in in_parts(records):
