@@ -158,7 +158,6 @@ def show(site: Installation, browser: Browser, view: str) -> None:
         browser.is_live()
 
 
-@pytest.mark.slow
 def test_links_lead_an_admin_to_every_view_and_none_is_left_untested(site) -> None:
     for paths in (crawl(site, ADMIN, "/", "/namespace"), [path for _, path in VIEWS.values()]):
         for route in LIVE_VIEWS | FORM_VIEWS:

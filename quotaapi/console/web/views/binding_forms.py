@@ -229,7 +229,8 @@ async def unbind(visit: Visit) -> Screen:
         raise ConsoleError(f"There is no binding {namespace}/{name} that refers to this quota.", 404)
     await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
     rest = [other for other in quotas_of(binding) if other != quota]
-    if visit.form.get("confirm") == fingerprint(rest):
+    confirmation = fingerprint([str(other) for other in rest])
+    if visit.form.get("confirm") == confirmation:
         with visit.attempt():
             await _set_quotas(visit, binding, rest)
             raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=unbound")
@@ -238,7 +239,7 @@ async def unbind(visit: Visit) -> Screen:
         binding=binding,
         rest=rest,
         users=await listings.users_of_bindings(visit, namespace, {name}),
-        confirmation=fingerprint(rest),
+        confirmation=confirmation,
     )
 
 
