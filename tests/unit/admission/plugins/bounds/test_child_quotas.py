@@ -75,3 +75,14 @@ async def test_a_grant_warns_only_of_what_it_raises_and_only_those_who_may_see_t
         assert "gpu=65," in warning
     assert await department.grant("vision", too_many, "team-lead") == []
     assert await department.grant("vision", {"metrics": {"gpu": "4"}}, "department-admin") == []
+
+
+async def test_a_child_can_only_leave_its_parent_if_its_own_selector_requires_a_label() -> None:
+    department = Department(a_department_quota("research", 64), a_department_quota("vision", 1))
+    alone = a_department_quota("vision", 1)
+    del alone["spec"]["parentRef"]
+
+    with raises_status(422, causes=[("spec.parentRef", "FieldValueForbidden")]):
+        await department.write(alone)
+    alone["spec"]["namespaceSelector"] = {"matchLabels": {"team": "vision"}}
+    assert await department.write(alone) == []
