@@ -24,7 +24,7 @@ from hack.mutants.sampling import Mutant, modules, mutants
 
 _ROOT = Path(__file__).resolve().parents[2]
 # For each round: whether its tests need servers, and the maximum numbers of files, of tests and of seconds.
-_ROUNDS = ((False, 2, 100, 1), (False, 8, 300, 3), (True, 4, 4, 3))
+_ROUNDS = ((False, 2, 100, 1), (False, 8, 300, 3), (True, 4, 4, 3), (False, 40, 2000, 20), (True, 12, 60, 60))
 
 
 def _load(name: str) -> dict[str, Any]:
@@ -38,7 +38,7 @@ def _save(name: str, entries: dict[str, Any]) -> None:
 
 def _trace(tests: Sequence[str]) -> None:
     with replaced(Probes(modules()).sources):
-        outcomes = run_tests("-m", "not slow and not exhaustive", *tests)
+        outcomes = run_tests("-m", "not exhaustive", *tests)
     passed = {test: outcome for test, outcome in outcomes.items() if not outcome.error}
     # Earlier traces may have parameters that a test no longer has, and pytest would refuse those.
     functions = {test.partition("[")[0] for test in outcomes}
@@ -78,7 +78,7 @@ def _rounds(mutant: Mutant, probes: Probes, traces: dict[str, Any]) -> Iterator[
         waiting = [test for test in waiting if test not in tests]
 
 
-def _attack(mutant: Mutant, name: str, tests: Sequence[str], timeout_seconds: int = 15) -> dict[str, str]:
+def _attack(mutant: Mutant, name: str, tests: Sequence[str], timeout_seconds: float) -> dict[str, str]:
     """Runs tests against a mutant. A timeout isn't a kill, because the machine may just be busy."""
     path = Path(mutant.module)
     with replaced({path: mutant.apply(path.read_text())}):
@@ -119,7 +119,8 @@ def _sample(seed: int, size: int) -> None:
         mutant = Mutant(*result["mutant"])
         result["verdict"] = "not reached"
         for number, tests in enumerate(_rounds(mutant, probes, traces)):
-            result.update(_attack(mutant, "further" if number else "closest", tests))
+            slowest = max(traces[test]["seconds"] for test in tests)
+            result.update(_attack(mutant, "further" if number else "closest", tests, timeout_seconds=15 + 3 * slowest))
             if result["verdict"] != "survived":
                 break
         _save("results", _load("results") | {site: result})
