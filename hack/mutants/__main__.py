@@ -78,11 +78,11 @@ def _rounds(mutant: Mutant, probes: Probes, traces: dict[str, Any]) -> Iterator[
         waiting = [test for test in waiting if test not in tests]
 
 
-def _attack(mutant: Mutant, name: str, tests: Sequence[str], timeout_seconds: float) -> dict[str, str]:
+def _attack(mutant: Mutant, name: str, tests: Sequence[str]) -> dict[str, str]:
     """Runs tests against a mutant. A timeout isn't a kill, because the machine may just be busy."""
     path = Path(mutant.module)
     with replaced({path: mutant.apply(path.read_text())}):
-        outcomes = run_tests("--exitfirst", f"--timeout={timeout_seconds}", *tests)
+        outcomes = run_tests("--exitfirst", *tests)
     for test, outcome in outcomes.items():
         if outcome.error:
             verdict = "timed out" if "from pytest-timeout" in outcome.error else f"killed by {name} tests"
@@ -119,8 +119,7 @@ def _sample(seed: int, size: int) -> None:
         mutant = Mutant(*result["mutant"])
         result["verdict"] = "not reached"
         for number, tests in enumerate(_rounds(mutant, probes, traces)):
-            slowest = max(traces[test]["seconds"] for test in tests)
-            result.update(_attack(mutant, "further" if number else "closest", tests, timeout_seconds=15 + 3 * slowest))
+            result.update(_attack(mutant, "further" if number else "closest", tests))
             if result["verdict"] != "survived":
                 break
         _save("results", _load("results") | {site: result})
@@ -131,7 +130,7 @@ def _sample(seed: int, size: int) -> None:
 
 def _retry(site: str, tests: Sequence[str]) -> None:
     """Runs more tests against one mutant, without changing its sample's score."""
-    result = _attack(Mutant(*_load("results")[site]["mutant"]), "these", tests, timeout_seconds=300)
+    result = _attack(Mutant(*_load("results")[site]["mutant"]), "these", tests)
     if "test" in result and any(outcome.error for outcome in run_tests(result["test"]).values()):
         sys.exit(f"{result['test']} also fails without the mutant.")
     print(f"{site}: {result['verdict']}", result.get("test", ""))
