@@ -101,6 +101,8 @@ class KubeClient:
         self._kubeconfig = kubeconfig
         self._overrides = overrides
         self._client = client
+        self._replaced: list[PooledClient] = []
+        """Clients with old credentials that were still in use at the last reload."""
         self._monotonic = monotonic
         self._loaded = monotonic()
         self._loading = asyncio.Lock()
@@ -147,7 +149,8 @@ class KubeClient:
         return str(self._client.configuration.host)
 
     async def close(self) -> None:
-        await self._client.close()
+        for client in (*self._replaced, self._client):
+            await client.close()
 
     @property
     def timeout_seconds(self) -> float:
@@ -201,17 +204,18 @@ class KubeClient:
         parameters = {**query, "watch": "true", "timeoutSeconds": str(seconds)}
         request = _KubeRequest("GET", path, {"Accept": accept}, seconds + WATCH_GRACE_SECONDS, parameters)
         try:
-            async with asyncio.timeout(WATCH_GRACE_SECONDS):
-                response = await self._send(request)
-            try:
-                if response.status != 200:
-                    raise error_of(KubeResponse(response.status, _body(await response.read())))
-                lines = _Lines()
-                async for chunk in response.content.iter_any():
-                    for line in lines.completed_by(chunk):
-                        yield _decode(line)
-            finally:
-                response.close()
+            with self._client.in_use():
+                async with asyncio.timeout(WATCH_GRACE_SECONDS):
+                    response = await self._send(request)
+                try:
+                    if response.status != 200:
+                        raise error_of(KubeResponse(response.status, _body(await response.read())))
+                    lines = _Lines()
+                    async for chunk in response.content.iter_any():
+                        for line in lines.completed_by(chunk):
+                            yield _decode(line)
+                finally:
+                    response.close()
         except TimeoutError:
             self._client.pool.discard_idle()
             raise KubeUnavailable("the watch stopped responding") from None
@@ -220,17 +224,19 @@ class KubeClient:
 
     async def _request_twice(self, request: _KubeRequest) -> KubeResponse:
         for last in (False, True):
+            client = self._client
             try:
-                response = await self._exchange(request)
+                with client.in_use():
+                    response = await self._exchange(request)
             except TimeoutError:
                 raise  # TimeoutError is an OSError, but isn't retried: the deadline covers both attempts.
             except (aiohttp.ClientError, OSError) as error:
                 refused = isinstance(error, (aiohttp.ClientSSLError, ssl.SSLError))
-                if last or request.could_duplicate or (refused and not await self._reload()):
+                if last or request.could_duplicate or (refused and not await self._reload(client)):
                     lost = request.unanswered > 0
                     raise KubeUnavailable(describe(error), response_lost=lost) from error
                 continue
-            if response.status != 401 or last or not await self._reload():
+            if response.status != 401 or last or not await self._reload(client):
                 return response
         raise AssertionError("the second attempt returns or raises")
 
@@ -280,9 +286,11 @@ class KubeClient:
         response: aiohttp.ClientResponse = found.response
         return response
 
-    async def _reload(self) -> bool:
-        """Reloads the credentials. Returns False if they were loaded only recently, or if loading fails."""
+    async def _reload(self, rejected: PooledClient) -> bool:
+        """Replaces rejected credentials. Returns False if they were loaded only recently, or if loading fails."""
         async with self._loading:
+            if rejected is not self._client:
+                return True  # Another request has already replaced them.
             if self._bearer or self._monotonic() - self._loaded < RELOAD_SECONDS:
                 return False
             self._loaded = self._monotonic()
@@ -291,10 +299,19 @@ class KubeClient:
             except ClusterAccessError as error:
                 _log.warning("%s", error)
                 return False
-            old = self._client
             self._client = fresh
-            await old.close()
+            self._replaced.append(rejected)
+            await self._close_unused()
             return True
+
+    async def _close_unused(self) -> None:
+        """Closes the replaced clients that are no longer in use.
+
+        If aiohttp's session is closed too early, its requests can raise AssertionError and its watches fall silent.
+        """
+        for client in [client for client in self._replaced if not client.active_requests]:
+            self._replaced.remove(client)
+            await client.close()
 
 
 def warning_texts(headers: Iterable[str]) -> tuple[str, ...]:

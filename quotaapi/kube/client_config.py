@@ -31,6 +31,16 @@ class PooledClient(ApiClient):
         self.user_agent = "quotaapi"
         self.pool = ConnectionPool(limit=self.rest_client.maxsize, ssl=self.rest_client.ssl_context)
         self.rest_client.configuration.client_session_kwargs["connector"] = self.pool
+        self.active_requests = 0
+
+    @contextmanager
+    def in_use(self) -> Iterator[None]:
+        """Counts a request or a watch in `active_requests`, for the duration of the `with` block."""
+        self.active_requests += 1
+        try:
+            yield
+        finally:
+            self.active_requests -= 1
 
     async def close(self) -> None:
         await super().close()  # type: ignore[no-untyped-call]

@@ -3,14 +3,17 @@
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Iterator
+from contextlib import aclosing
 from pathlib import Path
+from unittest.mock import create_autospec
 
 import pytest
 import pytest_asyncio
 from kubernetes.aio.config import incluster_config
 
 from quotaapi.kube.api_client import RELOAD_SECONDS, KubeClient
-from quotaapi.kube.errors import KubeUnavailable, NotFound
+from quotaapi.kube.client_config import PooledClient
+from quotaapi.kube.errors import KubeUnavailable, NotFound, Unauthorized
 from quotaapi.kube.kube_api import ClusterAccessError
 from tests.helpers.fakes.clock import Clock
 from tests.helpers.fakes.host_cluster import TOKEN, Cluster
@@ -96,6 +99,38 @@ async def test_rejected_credentials_are_read_again(client, cluster, config, cloc
     clock.now = RELOAD_SECONDS
 
     assert (await client.request("GET", NAMESPACES)).status == 200
+
+
+async def test_concurrent_requests_all_succeed_with_the_new_credentials(client, cluster, config, clock) -> None:
+    config.write_text(config.read_text().replace(TOKEN, "rotated"))
+    await asyncio.gather(*(client.request("GET", NAMESPACES, timeout_seconds=60) for _ in range(10)))
+    cluster.accepts = {"Bearer rotated"}
+    clock.now = RELOAD_SECONDS
+
+    requests = (client.request("GET", NAMESPACES, timeout_seconds=60) for _ in range(20))
+    outcomes = await asyncio.gather(*requests, return_exceptions=True)
+
+    assert [outcome for outcome in outcomes if isinstance(outcome, BaseException)] == []
+
+
+async def test_old_connections_are_closed_once_no_watch_uses_them(client, cluster, clock, monkeypatch) -> None:
+    close = create_autospec(PooledClient.close, side_effect=PooledClient.close)
+    monkeypatch.setattr(PooledClient, "close", close)
+
+    async def reload() -> None:
+        cluster.accepts = set()
+        clock.now += RELOAD_SECONDS
+        with pytest.raises(Unauthorized):
+            await client.request("GET", NAMESPACES)
+
+    async with aclosing(client.watch(NAMESPACES, query={"resourceVersion": "0"}, seconds=30)) as events:
+        await anext(events)
+        await reload()
+        cluster.add_namespace("other")
+        assert (await anext(events))["object"]["metadata"]["name"] == "other"
+    await reload()
+
+    assert close.await_count == 2
 
 
 async def test_credentials_that_stay_rejected_are_not_read_for_every_request(client, cluster, config, clock) -> None:
