@@ -95,7 +95,8 @@ def served(
     port = reserved_port(cluster)
     quotaapi(cluster, "register", "--external-name", "localhost", "--port", str(port))
     cluster.apply(secret_reader_binding("quotaapi", "quotaapi"))
-    token = cluster.kubectl("create", "token", "quotaapi", "-n", "quotaapi").stdout.decode()
+    # By default, the token would expire after an hour, and the tests can take longer.
+    token = cluster.kubectl("create", "token", "quotaapi", "-n", "quotaapi", "--duration=24h").stdout.decode()
     config = cluster.kubeconfig("quotaapi", token=token.strip())
     pair = _serving_pair(cluster, directory)
     server, replica = (

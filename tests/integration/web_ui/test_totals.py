@@ -22,7 +22,7 @@ from tests.helpers.ui.installation import ADMIN, Installation, installed
 from tests.helpers.ui.reader import Reader, text_of
 from tests.helpers.ui.totals import comparisons, number_in, remainders, wrong_totals
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]
 
 GPU = "requests.nvidia.com/gpu"
 NAMESPACES = [f"team-{number:02}" for number in range(LONG_PAGE + 8)]
