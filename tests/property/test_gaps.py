@@ -83,3 +83,12 @@ def test_many_gaps_of_the_same_namespaces_never_become_everyones_gap() -> None:
     kept = with_gaps([], *(a_gap("a", 100 * number, 5, "x", names) for number in range(8)))
 
     assert [set(gap.affected_namespaces) for gap in kept] == [set(names)] * 3
+
+
+def test_a_record_with_many_names_of_meters_stays_within_its_bound() -> None:
+    names = list(map(str, range(MAX_NAMES // 2 - 1)))
+    of_meters = [a_gap("a", 100 * number, 5, names) for number in (1, 2, 3)]
+
+    kept = with_gaps([a_gap("a", 0, 5, "x", names)], *of_meters)
+
+    assert kept == [a_gap("a", 0, 5, "x"), a_gap("a", 100, 5), *of_meters[1:]]

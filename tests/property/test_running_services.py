@@ -1,5 +1,7 @@
 """Compares `RunningServices` with a model that looks at everything that runs, after every event."""
 
+import pickle
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -46,3 +48,16 @@ def test_a_tenant_that_invents_services_only_displaces_its_own() -> None:
         services.update(use, None)
 
     assert [services.unused(service, ["cpu"]) for service in SERVICES] == [set(), {"cpu"}]
+
+
+def test_namespaces_that_have_been_quiet_for_half_an_hour_take_no_memory() -> None:
+    clock = Clock()
+    services = RunningServices(clock)
+    for namespace in ("deleted-long-ago", "still-in-use"):
+        clock.now += MEMORY_SECONDS
+        use = Use("pod", frozenset({"cpu"}), Workload(namespace, "Deployment", "web"))
+        services.update(None, use)
+        services.update(use, None)
+
+    assert b"still-in-use" in pickle.dumps(services)
+    assert b"deleted-long-ago" not in pickle.dumps(services)

@@ -3,7 +3,7 @@
 import pickle
 from collections import Counter
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from admission.quota.model.spending import DAY, day_of
@@ -33,6 +33,7 @@ def test_a_sum_is_never_too_high_and_loses_a_bounded_share(amounts: list[tuple[s
 
 
 @given(COSTS, st.integers(1, 20_000))
+@example({"web": 10, "train": 20}, 32)
 def test_the_remainder_is_never_negative_or_a_rounding_error(costs: dict[str, NanoHours], total: NanoHours) -> None:
     rows = fitted(costs, total)
 

@@ -256,3 +256,12 @@ def test_a_limit_on_volumes_must_name_a_class_of_some_profile(metric: str, statu
 def test_clusters_are_named_in_the_singular_or_the_plural() -> None:
     assert named_clusters({"east"}) == "the cluster east"
     assert named_clusters({"west", "east"}) == "the clusters east, west"
+
+
+@pytest.mark.parametrize(
+    ("metrics", "advice"), [(["pods", "requests.cpu"], "the Meter pods"), (["pods", "services"], "the Meters pods")]
+)
+def test_each_missing_meter_is_named_once(metrics: list[str], advice: str) -> None:
+    quota = a_quota(scope="shared", metrics=dict.fromkeys(metrics, "1"), selects={})
+
+    assert advice in judge(quota, {}, Metering({}, has_profiles=False, now=datetime.now(UTC))).message

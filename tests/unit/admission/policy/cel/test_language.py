@@ -55,6 +55,7 @@ def test_extreme_texts_do_not_compile(text) -> None:
         ("quantity('1Gi').isLessThan(quantity('2Gi'))", 176),
         ("ip('169.254.0.1').isLinkLocalUnicast()", 112),
         ("timestamp(0) + duration('1h')", 92),
+        ("duration('1h') - duration('1m')", 154),
         ("1 / 0 == 1 || true", 36),
     ],
 )
@@ -65,6 +66,14 @@ def test_an_expression_needs_exactly_its_cost(text: str, cost: int) -> None:
     expression(Frame({}, cost))
     with pytest.raises(CostLimitExceeded):
         expression(Frame({}, cost - 1))
+
+
+@pytest.mark.parametrize(("text", "unexpected"), [("1 + )", "')'"), ("1 +", "'<EOF>'")])
+def test_a_syntax_error_names_what_was_unexpected(text: str, unexpected: str) -> None:
+    with pytest.raises(CompilationError) as caught:
+        evaluate(text)
+
+    assert unexpected in str(caught.value)
 
 
 def test_a_backward_search_from_beyond_the_end_only_finds_the_empty_string() -> None:
