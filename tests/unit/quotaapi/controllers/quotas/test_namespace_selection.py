@@ -326,3 +326,11 @@ async def test_a_new_selector_reaches_a_namespace_that_is_not_in_the_cache(platf
     await platform.round()
 
     assert platform.used() == 1
+
+
+async def test_a_create_in_a_known_namespace_does_not_wait_for_kube_apiserver(platform: Platform) -> None:
+    await platform.quota()
+    await platform.round()
+
+    with patch.object(platform.namespaces, "live_namespace", side_effect=errors.service_unavailable("down", 1)):
+        assert await platform.fill("a") == [True]
