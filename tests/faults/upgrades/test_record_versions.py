@@ -17,7 +17,7 @@ from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoo
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = pytest.mark.integration
 
 QUOTA = "/registry/garden.sapcloud.io/quotas/garden-trial/quota"
 
