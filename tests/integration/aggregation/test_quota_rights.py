@@ -16,7 +16,7 @@ UserWith = Callable[..., Api]
 
 @pytest.fixture
 def user_with(cluster: Cluster, connect, namespace: str) -> UserWith:
-    """Returns a client for a new user, given permissions such as `get quotas NAMESPACE/NAME`, or `*` for all."""
+    """Returns a client for the user with these permissions, such as `get quotas NAMESPACE/NAME` or `*`."""
     users: dict[str, tuple[str, ...]] = {}
 
     def may(review: Object) -> bool:
@@ -25,7 +25,7 @@ def user_with(cluster: Cluster, connect, namespace: str) -> UserWith:
         return not {"*", permission}.isdisjoint(users[review["user"]])
 
     def user_with(*permissions: str) -> Api:
-        name = f"{namespace}-{len(users)}"
+        name = f"{namespace}-{hash(permissions)}"
         users[name] = permissions
         return Api(connect(name))
 
@@ -69,6 +69,7 @@ async def test_another_quotas_approver_cannot_tell_whether_a_request_exists(
     existing = await approve(user_with, namespace, "approve quotas garden/other")
 
     assert missing.status == existing.status == 403
+    assert missing.body == existing.body
     assert f"garden/{namespace}" not in existing.body["message"]
 
 
