@@ -85,7 +85,7 @@ def test_many_gaps_of_the_same_namespaces_never_become_everyones_gap() -> None:
     assert [set(gap.affected_namespaces) for gap in kept] == [set(names)] * 3
 
 
-def test_a_record_with_many_names_of_meters_stays_within_its_bound() -> None:
+def test_a_record_that_names_many_meters_stays_within_its_bound() -> None:
     names = list(map(str, range(MAX_NAMES // 2 - 1)))
     of_meters = [a_gap("a", 100 * number, 5, names) for number in (1, 2, 3)]
 

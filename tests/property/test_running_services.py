@@ -59,5 +59,6 @@ def test_namespaces_that_have_been_quiet_for_half_an_hour_take_no_memory() -> No
         services.update(None, use)
         services.update(use, None)
 
+    # A pickle contains everything that the object still refers to.
     assert b"still-in-use" in pickle.dumps(services)
     assert b"deleted-long-ago" not in pickle.dumps(services)

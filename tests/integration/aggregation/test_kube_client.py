@@ -103,6 +103,7 @@ async def test_rejected_credentials_are_read_again(client, cluster, config, cloc
 
 async def test_concurrent_requests_all_succeed_with_the_new_credentials(client, cluster, config, clock) -> None:
     config.write_text(config.read_text().replace(TOKEN, "rotated"))
+    # Half of the later requests reuse these connections, and the others have to connect first.
     await asyncio.gather(*(client.request("GET", NAMESPACES, timeout_seconds=60) for _ in range(10)))
     cluster.accepts = {"Bearer rotated"}
     clock.now = RELOAD_SECONDS
@@ -130,7 +131,7 @@ async def test_old_connections_are_closed_once_no_watch_uses_them(client, cluste
         assert (await anext(events))["object"]["metadata"]["name"] == "other"
     await reload()
 
-    assert close.await_count == 2
+    assert close.await_count == 2  # Each reload replaced one client.
 
 
 async def test_credentials_that_stay_rejected_are_not_read_for_every_request(client, cluster, config, clock) -> None:

@@ -171,7 +171,7 @@ async def test_the_policy_ignore_admits_only_what_cannot_be_checked(replica: Rep
     assert mentions(response["warnings"][0], "failurePolicy", "Ignore")
 
 
-async def test_a_namespace_at_its_maximum_of_pending_creates_can_only_repeat_them(replica: Replica) -> None:
+async def test_the_limit_on_pending_creates_refuses_new_pods_but_allows_retries(replica: Replica) -> None:
     inventory = await replica.enforce()
     keys = {Key(replica.team, f"web-{number}") for number in range(MAX_PENDING)}
     for key in keys:
