@@ -71,15 +71,18 @@ class ControllerLoop(Generic[K]):
         # exists.
         self._failures = {cause: _FAILURES.labels(name, cause) for cause in ("expected", "bug")}
 
-    def add(self, key: K, seconds: float = 0) -> None:
-        """Schedules a key to be reconciled after `seconds`, unless it is already scheduled for an earlier time."""
-        self._queue.add(key, seconds)
+    def add(self, key: K, seconds: float = 0, *, bulk: bool = False) -> None:
+        """Schedules a key to be reconciled after `seconds`, unless it is already scheduled for an earlier time.
+
+        A `bulk` key gives way to the others (see `work_queue`), and so do its retries.
+        """
+        self._queue.add(key, seconds, bulk=bulk)
 
     async def run(self) -> NoReturn:
         """Runs the loop until it is cancelled. A loop can only be run once."""
         await self._queue.run(self._attempt, self._workers)
 
-    async def _attempt(self, key: K) -> None:
+    async def _attempt(self, key: K, is_bulk: bool) -> None:
         try:
             again = await self._reconcile(key)
         # One unexpected object or response must not stop the work on other keys, or end the process.
@@ -90,7 +93,7 @@ class ControllerLoop(Generic[K]):
                 self._last_logged = ""
         self._queue.add_at(key, again if isinstance(again, datetime) else None)
         if isinstance(again, float | int):
-            self._queue.add(key, again)
+            self._queue.add(key, again, bulk=is_bulk)
 
     def _failed(self, key: K, error: Exception) -> float:
         """Counts and logs a failure, and returns the seconds until the next attempt."""

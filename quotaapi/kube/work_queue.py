@@ -6,10 +6,15 @@ Delays use the event loop's timers, which are monotonic. A wall-clock time can't
 because the clock may be adjusted or the machine suspended in the meantime. Instead, the wall-clock times are
 kept sorted, and the earliest one is compared with the clock every `CLOCK_CHECK_SECONDS`. That takes one
 comparison, no matter how many keys are waiting.
+
+Some events, such as a new price, add thousands of keys at once. Such *bulk* keys wait in a lane of their own, so that
+the other keys can overtake them. They never occupy more than half of the workers, rounded up. But they get every
+fourth turn, so they finish even if the other lane is never empty. A key that is added in both ways is not bulk.
 """
 
 import asyncio
 import itertools
+from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Hashable
 from datetime import datetime
 from typing import Final, Generic, NoReturn, TypeVar
@@ -19,6 +24,8 @@ from sortedcontainers import SortedList
 K = TypeVar("K", bound=Hashable)
 
 CLOCK_CHECK_SECONDS: Final = 1.0
+
+_TURNS_PER_BULK_TURN: Final = 4
 
 
 class WorkQueue(Generic[K]):
@@ -34,12 +41,19 @@ class WorkQueue(Generic[K]):
         self._appointments: dict[K, tuple[datetime, int, K]] = {}
         self._calendar: SortedList[tuple[datetime, int, K]] = SortedList()
         self._serials = itertools.count()  # Breaks ties, because keys may not be comparable.
-        self._ready: asyncio.Queue[K] = asyncio.Queue()
+        self._lane: OrderedDict[K, None] = OrderedDict()
+        self._bulk_lane: OrderedDict[K, None] = OrderedDict()
         self._due: set[K] = set()
-        self._running: set[K] = set()
+        self._urgent: set[K] = set()
+        """The delayed or due keys that are not bulk."""
+        self._running: dict[K, bool] = {}
+        """Maps each key that a worker has to whether it is bulk."""
+        self._changed = asyncio.Event()
 
-    def add(self, key: K, seconds: float = 0) -> None:
+    def add(self, key: K, seconds: float = 0, *, bulk: bool = False) -> None:
         """Schedules a key to be processed after `seconds`, unless it is already scheduled for an earlier time."""
+        if not bulk:
+            self._urgent.add(key)
         loop = asyncio.get_running_loop()
         when = loop.time() + seconds
         if (timer := self._timers.get(key)) is not None:
@@ -63,16 +77,17 @@ class WorkQueue(Generic[K]):
             self._appointments[key] = time, next(self._serials), key
             self._calendar.add(self._appointments[key])
 
-    async def run(self, work: Callable[[K], Awaitable[None]], workers: int) -> NoReturn:
-        """Calls `work` for each key that is due, with up to `workers` calls running at a time, until cancelled."""
-        free = asyncio.Semaphore(workers)
+    async def run(self, work: Callable[[K, bool], Awaitable[None]], workers: int) -> NoReturn:
+        """Calls `work(key, is_bulk)` for each key that is due, up to `workers` at a time, until cancelled."""
+        turn = 0
         try:
             async with asyncio.TaskGroup() as tasks:
                 if self._clock is not None:
                     tasks.create_task(self._follow_clock(self._clock))
                 while True:
-                    await free.acquire()
-                    tasks.create_task(self._work(work, await self._ready.get(), free))
+                    turn = (turn + 1) % _TURNS_PER_BULK_TURN
+                    lane = await self._wait_for_lane(workers, prefers_bulk=turn == 0)
+                    tasks.create_task(self._work(work, self._take(lane)))
         finally:
             while self._timers:
                 self._timers.popitem()[1].cancel()
@@ -83,6 +98,7 @@ class WorkQueue(Generic[K]):
             while self._calendar and self._calendar[0][0] <= clock():
                 key = self._calendar[0][2]
                 self.add_at(key, None)
+                self._urgent.add(key)
                 self._make_due(key)
 
     def _end_delay(self, key: K) -> None:
@@ -90,15 +106,39 @@ class WorkQueue(Generic[K]):
         self._make_due(key)
 
     def _make_due(self, key: K) -> None:
-        if key not in self._due and key not in self._running:
-            self._ready.put_nowait(key)
         self._due.add(key)
+        if key in self._running:
+            return
+        if key in self._urgent:
+            self._bulk_lane.pop(key, None)
+            self._lane[key] = None
+        else:
+            self._bulk_lane[key] = None
+        self._changed.set()
 
-    async def _work(self, work: Callable[[K], Awaitable[None]], key: K, free: asyncio.Semaphore) -> None:
+    async def _wait_for_lane(self, workers: int, *, prefers_bulk: bool) -> OrderedDict[K, None]:
+        """Waits until a key can start, and returns its lane."""
+        while True:
+            if len(self._running) < workers:
+                can_start_bulk = self._bulk_lane and sum(self._running.values()) < workers / 2
+                if can_start_bulk and (prefers_bulk or not self._lane):
+                    return self._bulk_lane
+                if self._lane:
+                    return self._lane
+            self._changed.clear()
+            await self._changed.wait()
+
+    def _take(self, lane: OrderedDict[K, None]) -> K:
+        key, _ = lane.popitem(last=False)
         self._due.remove(key)
-        self._running.add(key)
-        await work(key)
-        self._running.remove(key)
-        free.release()
+        self._running[key] = lane is self._bulk_lane
+        if key not in self._timers:
+            self._urgent.discard(key)
+        return key
+
+    async def _work(self, work: Callable[[K, bool], Awaitable[None]], key: K) -> None:
+        await work(key, self._running[key])
+        del self._running[key]
+        self._changed.set()
         if key in self._due:
-            self._ready.put_nowait(key)
+            self._make_due(key)

@@ -137,3 +137,53 @@ async def test_a_programming_error_is_logged_with_its_traceback(scene, caplog, c
     assert (record.levelname, record.exc_info[0]) == ("ERROR", KeyError)
     assert counted(FAILURES, controller="trial", cause="bug") == 1
     assert scene.calls == ["a", "a"]
+
+
+def add_bulk(scene: Scene, count: int, *results: Again | Exception | asyncio.Event) -> list[str]:
+    keys = [f"bulk-{number}" for number in range(count)]
+    for key in keys:
+        scene.results[key] = [*results]
+        scene.loop.add(key, bulk=True)
+    return keys
+
+
+async def test_a_key_overtakes_bulk_work_even_if_it_was_part_of_it(scene) -> None:
+    first, *_, last = add_bulk(scene, 10, asyncio.Event())
+    await idle()
+
+    await scene.add("urgent")
+    await scene.add(last)
+
+    assert scene.calls == [first, "urgent", last]
+
+
+async def test_the_retries_of_bulk_work_give_way_too(scene) -> None:
+    add_bulk(scene, 10, OSError("outage"), asyncio.Event())
+    await idle()
+    await scene.advance(1)
+
+    await scene.add("urgent")
+
+    assert scene.calls[-1] == "urgent"
+
+
+async def test_bulk_work_does_not_postpone_a_delayed_key(scene) -> None:
+    await scene.add("delayed", 5)
+    add_bulk(scene, 10, asyncio.Event())
+    scene.loop.add("delayed", bulk=True)
+
+    await scene.advance(6)
+
+    assert scene.calls.count("delayed") == 2
+
+
+async def test_bulk_work_ends_although_other_keys_are_always_waiting(scene) -> None:
+    for key in "abcde":
+        scene.results[key] = [0] * 20
+        scene.loop.add(key)
+    bulk = add_bulk(scene, 10)
+
+    await idle()
+
+    assert len(scene.calls) > 100
+    assert set(bulk) <= set(scene.calls[:50])
