@@ -6,7 +6,7 @@ from admission.meter_pricing.quote import ONLY_WARNS, quote
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, WARN
-from apis.meta.unstructured import is_terminating
+from apis.meta.unstructured import at, is_terminating
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError
 from quotaapi.kube.keys import Key, key_of
@@ -103,9 +103,15 @@ def _is_harmless(inventory: Inventory, new: Object, old: Object) -> bool:
     """Reports whether an update can be admitted even though the object can't be priced.
 
     That is the case if the update changes nothing that the charge depends on, or only the metadata or the status,
-    or if the object is being deleted. Admitting any other update would let the object grow for free.
+    or if it ends the object's deletion. Admitting any other update would let the object grow for free.
     """
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
-    if changed <= {"metadata", "status"} or is_terminating(old):
+    if changed <= {"metadata", "status"} or _ends_deletion(new, old):
         return True
     return inventory.pricer.keeps_charge(new, old, inventory.context.settings.unix_time())
+
+
+def _ends_deletion(new: Object, old: Object) -> bool:
+    """Reports whether an update removes the last finalizer, so that Kubernetes deletes the object instead."""
+    is_due = is_terminating(old) and not at(old, "metadata", "deletionGracePeriodSeconds")
+    return is_due and not at(new, "metadata", "finalizers")

@@ -69,3 +69,9 @@ def test_a_shoot_with_a_retired_type_upgrades_hibernates_and_needs_budget_to_wak
     assert patch("squota", spec={"budget": {"metrics": {"cpu": "100"}}}) == ""
     assert patch("stem", spec={"hibernation": {"enabled": False}}) == ""
     wait_running("4")
+
+    assert patch("stem", metadata={"finalizers": ["example.com/stay"]}) == ""
+    cluster.kubectl("delete", "stem", team.name, "-n", namespace, "--wait=false")
+    assert "cannot be priced" in patch("stem", spec={"provider": {"workers": [worker | {"maximum": 292}]}})
+    assert patch("stem", metadata={"finalizers": None}) == ""
+    cluster.wait(lambda: not team.claims())

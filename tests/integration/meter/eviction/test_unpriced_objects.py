@@ -76,3 +76,20 @@ async def test_an_unpriced_object_can_change_its_metadata_and_status_but_not_gai
 
     assert (await review_update(scene, stored, metadata=labelled, status={"extra": 1}))["allowed"]
     assert not (await review_update(scene, stored, replicas=100))["allowed"]
+
+
+async def test_an_unpriced_object_cannot_grow_during_its_deletion_but_the_deletion_can_finish(scene: Scene) -> None:
+    amount = "{'small': 1}[object.type] * object.replicas"
+    stored = await metered_secret(scene, {"charges": [{"metrics": f"{{'{CPU}': {amount}}}"}]}, replicas=8)
+
+    async def is_allowed(replicas: int, *finalizers: str) -> bool:
+        metadata = stored["metadata"] | {"finalizers": list(finalizers)}
+        return bool((await review_update(scene, stored, metadata=metadata, replicas=replicas))["allowed"])
+
+    stored["metadata"] |= {"deletionTimestamp": "2030-01-01T00:00:00Z", "finalizers": ["gardener", "tenant"]}
+    assert not await is_allowed(584, "gardener", "tenant")
+    assert not await is_allowed(584, "tenant")
+    assert await is_allowed(8, "tenant")
+    assert await is_allowed(584)
+    stored["metadata"]["deletionGracePeriodSeconds"] = 3600
+    assert not await is_allowed(584)

@@ -160,3 +160,11 @@ def test_volumes_have_a_default_class_if_the_profile_lists_no_volume_types() -> 
 )
 def test_an_update_keeps_the_charge_unless_it_changes_a_field_that_is_read(new: Object, is_kept: bool) -> None:
     assert Pricer(METER).keeps_charge(new, shoot(group("retired")), 0) is is_kept
+
+
+def test_a_type_that_is_no_longer_usable_keeps_its_price() -> None:
+    retired = PROFILE | {"spec": PROFILE["spec"] | {"machineTypes": [{"name": "a", "usable": False, **SIZE}]}}
+    worker = group()
+    worker["machine"]["image"] = {"name": "gardenlinux", "version": "2"}
+
+    assert cost_of(METER, shoot(worker), retired) == cost_of(METER, shoot(group()), PROFILE)
