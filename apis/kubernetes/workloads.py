@@ -77,6 +77,15 @@ def service_of(pod: Object) -> Workload | None:
     workload = top_level_workload_of(pod)
     if workload is None or is_queued(pod):
         return None
+    return workload if _keeps_running(pod, workload) else None
+
+
+def _keeps_running(pod: Object, workload: Workload) -> bool:
     # KubeVirt's pods never restart, but a virtual machine needs a second one to migrate to another node.
-    keeps_running = text_at(pod, "spec", "restartPolicy") == "Always" or workload.kind == "VirtualMachineInstance"
-    return workload if keeps_running else None
+    if workload.kind == "VirtualMachineInstance":
+        return True
+    # With Ray's autoscaler v2, KubeRay replaces pods instead of restarting them. Only a RayService's pods have
+    # this label. Its value is "false" on a head that gets no traffic.
+    if workload.kind == "RayCluster" and text_at(pod, "metadata", "labels", "ray.io/serve"):
+        return True
+    return text_at(pod, "spec", "restartPolicy") == "Always"

@@ -5,7 +5,6 @@ from dataclasses import replace
 from admission.meter_pricing.quote import wants_quote
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
-from apis.kubernetes.pods import is_gated
 from apis.kubernetes.workloads import Workload, service_of, workload_of
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import controller_of, text_at
@@ -43,11 +42,11 @@ async def with_service(
 
 
 async def _service(request: Object, inventory: Inventory, pods: Inventory | None) -> Workload | None:
-    """Returns the service for which a request adds a pod, or a pod's ResourceClaim or ephemeral volume."""
+    """Returns the service of a request's pod, or of the pod that owns a new ResourceClaim or ephemeral volume."""
     new = request["object"]
     old = request.get("oldObject")
     if inventory.name == PODS:
-        return service_of(new) if old is None or is_gated(old) else None
+        return service_of(new)
     if old or pods is None or inventory.name not in (RESOURCE_CLAIMS, VOLUME_CLAIMS):
         return None
     owner = workload_of(new)

@@ -177,11 +177,37 @@ async def test_a_bound_volume_can_grow(scene, shop) -> None:
     assert mentions(await shop.refusal(bound | larger, VOLUME_CLAIMS, old=bound), "whenSpent")
 
 
-async def test_a_running_pod_cannot_be_resized(shop) -> None:
-    running = await shop.run(shop.pod())
-    larger = a_pod("larger", shop.scene.team, {"cpu": "2"})["spec"]["containers"]
+def with_cpu(pod: Object, cpu: str) -> Object:
+    (container,) = pod["spec"]["containers"]
+    return pod | {"spec": pod["spec"] | {"containers": [container | {"resources": {"requests": {"cpu": cpu}}}]}}
 
-    assert await shop.refusal(running | {"spec": running["spec"] | {"containers": larger}}, old=running)
+
+async def test_only_the_pod_of_a_running_service_can_be_resized(shop) -> None:
+    pending = await shop.store(shop.pod("pending"))
+    batch = await shop.run(shop.pod("batch", restartPolicy="Never"))
+    running = await shop.run(with_cpu(shop.pod(), "1100m"))
+
+    assert await shop.refusal(with_cpu(running, "1200m"), old=running, dry_run=False) == ""
+    for pod in (pending, batch):
+        assert await shop.refusal(with_cpu(pod, "1200m"), old=pod)
+    await shop.scene.change_quota(budget={"whenSpent": "Evict"})
+    assert mentions(await shop.refusal(with_cpu(running, "1300m"), old=running), "whenSpent")
+
+
+async def test_a_ray_service_can_replace_pods_that_do_not_restart(shop: Shop) -> None:
+    def of_ray(name: str, serve: str | None, kind: str = "RayCluster") -> Object:
+        pod = shop.pod(restartPolicy="Never")
+        pod["metadata"] |= owned_by(kind, name) | {"labels": {"ray.io/serve": serve} if serve else {}}
+        return pod
+
+    others = (of_ray("training", None), of_ray("batch", "true", kind="Job"))
+    for pod in (of_ray("chat", "true"), *others):
+        await shop.delete(await shop.run(pod))
+
+    assert await shop.refusal(of_ray("chat", "true")) == ""
+    assert await shop.refusal(of_ray("chat", "false")) == ""
+    for pod in (of_ray("new", "true"), *others):
+        assert await shop.refusal(pod)
 
 
 async def test_a_refusal_only_claims_what_the_meter_has_seen(scene, shop) -> None:
