@@ -210,6 +210,14 @@ async def test_a_ray_service_can_replace_pods_that_do_not_restart(shop: Shop) ->
         assert await shop.refusal(pod)
 
 
+async def test_only_evict_stops_a_service_that_starts_without_requests_and_adds_them(shop) -> None:
+    await shop.run(shop.pod(containers=[{"name": "main"}]))
+
+    assert await shop.refusal(shop.pod(revision="v2")) == ""
+    await shop.scene.change_quota(budget={"whenSpent": "Evict"})
+    assert mentions(await shop.refusal(shop.pod(revision="v2")), "whenSpent")
+
+
 async def test_a_refusal_only_claims_what_the_meter_has_seen(scene, shop) -> None:
     context = scene.meter.service.context
     context.running_services = RunningServices(context.settings.unix_time)
