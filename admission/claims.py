@@ -57,6 +57,8 @@ from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.claim_increase import increased_metrics, is_for_service, is_provisional
+from apis.garden.v1beta1.metering.claim_owners import resource_of, shoot_of
+from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS, VOLUME_CLAIMS
 from apis.garden.v1beta1.metering.quotaclaim import (
     QUOTA_CLAIM,
     billed_cluster,
@@ -68,6 +70,7 @@ from apis.garden.v1beta1.metering.quotaclaim import (
 from apis.meta.storage.record import Header
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 FOR_OBSERVATION: Final = "for observation"
@@ -76,6 +79,8 @@ FOR_OBSERVATION: Final = "for observation"
 It is set if the claim asks for nothing and its author may update its status. Such a claim is only created to
 record observed usage, which must always be possible.
 """
+
+_CLOUD_METRICS: Final = (COST, "loadbalancer", "services.loadbalancers")
 
 
 def charge_and_running(claim: Object) -> tuple[Usage, Usage]:
@@ -88,6 +93,21 @@ def charge_and_running(claim: Object) -> tuple[Usage, Usage]:
     spends = decode(running) | count if running else {}
     charge |= adjustments(charge, spends)
     return charge, spends
+
+
+def _stays_within_shoot(claim: Object, old: Object | None, charge: Usage) -> bool:
+    """Reports whether a meter's claim is for an object inside a Shoot that doesn't make the Shoot grow.
+
+    The Shoot's machines are already charged, but volumes and load balancers take more from its cloud account.
+    """
+    # A tenant can write `shootRef`, but only a meter can name a cluster.
+    if shoot_of(claim) is None or not text_at(claim, "spec", "objectRef", "cluster"):
+        return False
+    resource = resource_of(claim)
+    if resource == VOLUME_CLAIMS:
+        # A running service can't replace a pod without replacing its ephemeral volumes.
+        return old is None and is_for_service(claim, old)
+    return resource in (PODS, RESOURCE_CLAIMS) or charge.keys().isdisjoint(_CLOUD_METRICS)
 
 
 class ClaimKind:
@@ -120,7 +140,9 @@ class ClaimKind:
             items = encode_items(items_of(billed_cluster(claim), parts, spends.get(COST, ZERO)))
         is_fact = bool(attributes.subresource) or FOR_OBSERVATION in attributes.relied_on
         header = Header(charge=encode(charge), items=items or None)
-        return Cost(header, {}, is_fact, for_service=is_for_service(claim, attributes.old))
+        for_service = is_for_service(claim, attributes.old)
+        is_contained = _stays_within_shoot(claim, attributes.old, charge)
+        return Cost(header, {}, is_fact, for_service=for_service, is_contained=is_contained)
 
     def prolonged(self, attributes: Attributes, claim: Object, charge: Usage) -> Usage:
         # Postponing the expiration doesn't count, because quotas don't limit the lifetime of a claim.

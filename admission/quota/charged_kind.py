@@ -49,13 +49,16 @@ class Cost:
     The increase in the charge must fit into each quota. `must_fit` is usually empty, but can require more
     remaining quota than that increase, for example when a Shoot is updated after its prices have risen. If
     `exempt` is set, the object is charged without being checked against the quotas. If `for_service` is set, the
-    request keeps a service running, so a budget with `whenSpent: Deny` only warns about it.
+    request keeps a service running, so a budget with `whenSpent: Deny` only warns about it. If `is_contained` is
+    set, the object runs inside something that its binding has already admitted, so deleting the binding doesn't
+    stop it.
     """
 
     header: Header
     must_fit: Usage
     exempt: bool
     for_service: bool = field(default=False, kw_only=True)
+    is_contained: bool = field(default=False, kw_only=True)
 
 
 class ChargedKind(Protocol):

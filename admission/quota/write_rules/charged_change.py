@@ -167,7 +167,7 @@ class ChargedChange(ObjectChange):
         claims = None
         refused: list[Shortage] = []
         needs_quota = not cost.exempt and max(asked.values(), default=0) > 0
-        if why := self._blocked(balances, needs_quota=needs_quota):
+        if why := self._blocked(balances, cost, needs_quota=needs_quota):
             refuse = partial(self._attributes.forbidden, why)
         elif not cost.exempt:
             refused = [shortage for account in accounts for shortage in account.refuse(asked, prolonged)]
@@ -207,7 +207,7 @@ class ChargedChange(ObjectChange):
                     "the secret binding was created while the request was being processed; nothing was stored", 1
                 )
 
-    def _blocked(self, balances: Balances, *, needs_quota: bool) -> str:
+    def _blocked(self, balances: Balances, cost: Cost, *, needs_quota: bool) -> str:
         """Checks for problems that block the request regardless of limits.
 
         One example is a binding that is being deleted.
@@ -217,7 +217,7 @@ class ChargedChange(ObjectChange):
         for key in self._bindings:
             binding = balances.binding(key)
             why = balances.targets(key).fault
-            if needs_quota and binding and binding.terminating:
+            if needs_quota and binding and binding.terminating and not cost.is_contained:
                 why = "is being deleted, so usage cannot increase"
             if why:
                 return f"its secret binding {split_object_key(key)[2]} {why}"

@@ -10,7 +10,8 @@ in effect. Its *users* are the objects that refer to it. The object is removed a
    object has no users, nothing more is needed.
 2. Otherwise, quota admission raises `InUseError`. The object is stored as terminating, with the finalizer,
    and the client gets a warning that lists the users.
-3. A terminating quota accepts no new bindings or grants, and a terminating binding admits no new usage.
+3. A terminating quota accepts no new bindings or grants, and a terminating binding admits no new usage,
+   apart from what runs inside its Shoots (`Cost.is_contained`).
 4. When the last user is gone, the leader removes the finalizer (`quotaapi.controllers.quotas.protection`). Grants
    (approved QuotaRequests) delay a quota's removal only briefly, because the leader ends them once
    no binding remains.

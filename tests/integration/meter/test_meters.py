@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.metering.claim_increase import FOR_SERVICE
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
@@ -145,6 +146,41 @@ async def test_a_deleted_shoot_returns_all_its_quota_and_lets_its_binding_go(api
     await until(lambda: "east" not in server.request("GET", "meters/pods").text)
     (meter,) = await api.items("Meter")
     assert meter["status"]["conditions"][0]["status"] == "True"
+
+
+async def test_a_deleted_binding_keeps_its_shoot_from_growing_but_admits_the_pods_inside(api: Api) -> None:
+    volumes = "persistentvolumeclaims"
+    await api.have(a_profile(), a_quota(metrics={"pods": "2"}), a_binding(quotas=["quota"]))
+    await api.have(*map(a_meter, ("pods", "nodes", "services", volumes)))
+    shoot = (await api.create(a_shoot("shoot", 1))).body
+    await api.have(a_metered_cluster(shootRef={"namespace": "garden-dev", "name": "shoot"}))
+    await api.delete("CrossSecretBinding", "garden-dev", "binding")
+
+    def inside(name: str, resource: str, metric: str, amount: str = "1") -> Object:
+        claim = a_metered_claim(name, resource=resource, shoot=shoot)
+        claim["spec"]["metrics"] = {metric: amount}
+        return claim
+
+    ephemeral = inside("claim", volumes, "requests.storage", "1Gi")
+    ephemeral["metadata"]["annotations"] = {FOR_SERVICE: "first"}
+    for claim in (inside("web", "pods", "pods"), inside("worker", "nodes", "nodes.cpu"), ephemeral):
+        assert (await api.create(claim)).status == 201
+    too_many = await api.create(inside("many", "pods", "pods", "2"))
+    assert too_many.causes == [("garden-trial/quota[pods]", "QuotaExceeded")]
+
+    imitation = inside("imitation", "pods", "pods")
+    del imitation["spec"]["objectRef"]["cluster"], imitation["metadata"]["finalizers"]
+    expansion = {"metadata": {"annotations": {FOR_SERVICE: "second"}}, "spec": {"metrics": {"requests.storage": "2Gi"}}}
+    larger = {"spec": a_shoot("shoot", 2)["spec"]}
+    for refused in (
+        await api.create(imitation),
+        await api.create(inside("data", volumes, "requests.storage", "1Gi")),
+        await api.create(inside("ingress", "services", "services.loadbalancers")),
+        await api.request("PATCH", CLAIM, expansion, headers=MERGE),
+        await api.request("PATCH", "namespaces/garden-dev/shoots/shoot", larger, headers=MERGE),
+    ):
+        assert refused.status == 403
+        assert mentions(refused.message, "binding", "being deleted")
 
 
 async def test_a_claim_for_an_earlier_shoot_of_the_same_name_is_refused(api: Api) -> None:
