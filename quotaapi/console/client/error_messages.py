@@ -11,7 +11,7 @@ from typing import Final
 
 import aiohttp
 
-from apis.garden.v1beta1.quotas.refusal_causes import objections_of, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, objections_of, shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.text.names import metric_word
@@ -83,7 +83,7 @@ def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault
     if isinstance(error, NotFound) and text_at(error.details, "kind") == "namespaces":
         field = next((path for path in _NAMESPACE_FIELDS if form.get(path) == name), "")
         return [Fault(f'There is no namespace "{name}".', field)]
-    return _of_fields(error.causes) or [Fault(error.message)]
+    return _of_fields(error.causes) or [Fault(error.message), *_spent_amounts(error.causes)]
 
 
 def objections(review: Object) -> list[Fault]:
@@ -123,6 +123,15 @@ def _of_fields(causes: Sequence[Object]) -> list[Fault]:
         Fault(text_at(cause, "message"), text_at(cause, "field")[:1000])
         for cause in causes
         if text_at(cause, "message") and (text_at(cause, "reason") or "FieldValue").startswith("FieldValue")
+    ]
+
+
+def _spent_amounts(causes: Sequence[Object]) -> list[Fault]:
+    """Returns the amounts of each spent budget, which a refusal's message leaves out."""
+    return [
+        Fault(f"The {metric_word(shortage.name)} budget of {shortage.quota} is at {shortage.amounts()}.")
+        for shortage in shortages_of(causes)
+        if isinstance(shortage, ExhaustedBudget)
     ]
 
 

@@ -14,7 +14,8 @@ webhook's Status. So the amounts are encoded in the message, as exact canonical 
     Note                                    a sentence from the meter that explains the other causes
 
 This format is part of the API (docs/reference/api.md), so it must not change. The sentence for people can be
-reworded at any time, as long as it keeps the words `exceeded quota:`.
+reworded at any time, as long as it keeps the words `exceeded quota:`. It must not contain an amount that grows with
+time alone, because controllers such as Tekton store it in a status, and retry at once whenever it differs.
 """
 
 import re
@@ -148,13 +149,20 @@ class ExhaustedBudget(_QuotaMetric):
             pairs += f",renewalTime={format_rfc3339(self.renews_at)}"
         return Cause(self.reason, self.field, pairs + self.next_steps.pairs())
 
+    def without_amounts(self) -> str:
+        """Describes the budget in words that stay the same while the spending grows."""
+        return f"the budget of {self.name} is spent, and {self._renewal()}"
+
+    def amounts(self) -> str:
+        """Formats the spending and the budget, such as `501.5 of 500 hours`."""
+        use = BudgetUse(self.name, self.format == "BinarySI", self.budget, self.spent, ZERO, None, self.currency)
+        return use.amounts(" of ")
+
     def __str__(self) -> str:
-        renewal = "it never renews"
-        if self.renews_at is not None:
-            renewal = f"it renews at {format_rfc3339(self.renews_at)}"
-        is_size = self.format == "BinarySI"
-        use = BudgetUse(self.name, is_size, self.budget, self.spent, ZERO, None, self.currency)
-        return f"the budget of {self.name} is spent ({use.amounts(' of ')}), and {renewal}"
+        return f"the budget of {self.name} is spent ({self.amounts()}), and {self._renewal()}"
+
+    def _renewal(self) -> str:
+        return "it never renews" if self.renews_at is None else f"it renews at {format_rfc3339(self.renews_at)}"
 
 
 @valueclass
@@ -282,7 +290,7 @@ def _next_step(shortage: ExceededLimit | ExhaustedBudget) -> str:
 
 def _quota_message(shortages: Sequence[Shortage]) -> str:
     name = shortages[0].quota.name
-    budgets = [str(shortage) for shortage in shortages if isinstance(shortage, ExhaustedBudget)]
+    budgets = [shortage.without_amounts() for shortage in shortages if isinstance(shortage, ExhaustedBudget)]
     if rows := [shortage.row() for shortage in shortages if isinstance(shortage, ExceededLimit)]:
         money = [limit for limit in shortages if isinstance(limit, ExceededLimit) and limit.name == COST]
         units = [f"{COST} is in {limit.currency} per hour" for limit in money if limit.currency]

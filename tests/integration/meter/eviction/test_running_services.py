@@ -218,6 +218,15 @@ async def test_only_evict_stops_a_service_that_starts_without_requests_and_adds_
     assert mentions(await shop.refusal(shop.pod(revision="v2")), "whenSpent")
 
 
+async def test_a_refusal_stays_the_same_while_another_pod_spends(scene, shop) -> None:
+    task = shop.pod("task", restartPolicy="Never")
+    first = await shop.refusal(task)
+
+    scene.meter.pass_time(60)
+
+    assert await shop.refusal(task) == first != ""
+
+
 async def test_a_refusal_only_claims_what_the_meter_has_seen(scene, shop) -> None:
     context = scene.meter.service.context
     context.running_services = RunningServices(context.settings.unix_time)

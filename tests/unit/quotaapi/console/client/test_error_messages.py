@@ -65,3 +65,12 @@ def test_an_outage_names_no_exception(cause, expected) -> None:
 
     assert expected in fault.text
     assert "Error" not in fault.text
+
+
+def test_the_amounts_of_a_spent_budget_come_from_its_cause() -> None:
+    cause = {"reason": "BudgetSpent", "field": "lab/q[cost]", "message": "spent=1200,budget=1k,currency=EUR"}
+
+    message, amounts = faults(error_of(KubeResponse(403, {"message": "no", "details": {"causes": [cause]}})), "", {})
+
+    assert message == Fault("no")
+    assert mentions(amounts.text, "lab/q", "1200.00 of 1000.00 EUR")

@@ -38,6 +38,12 @@ def test_an_exceeded_limit_is_one_sentence_in_one_unit(capsys, metric, needs, us
     assert reasons(capsys, "refused", *causes) == [said, "too old"]
 
 
+def test_a_spent_budget_is_shown_with_its_amounts(capsys) -> None:
+    cause = {"reason": "BudgetSpent", "field": "lab/q[gpu]", "message": "spent=501500m,budget=500"}
+
+    assert "501.5 of 500 hours" in " ".join(reasons(capsys, "refused", cause))
+
+
 def test_a_field_is_named_by_its_path(capsys) -> None:
     path = "spec.cloud.aws.workers[0].volumeSize"
     cause = {"reason": "FieldValueRequired", "field": path, "message": "Required value"}
