@@ -70,11 +70,22 @@ def shown_amount(metric: str, nanos: int, form: Format | None = None) -> str:
     if metric == COST:
         return _money(nanos)
     form = form or format_of(metric)
-    is_millicores = metric.rpartition(".")[2] == "cpu" and nanos % _MILLI == 0
+    is_millicores = _is_cpu(metric) and nanos % _MILLI == 0
     if nanos % NANOS and form != "BinarySI" and not is_millicores:
         return _count(nanos)
     text = text_of(nanos, form)
     return _readable_size(text) if form == "BinarySI" and text.endswith(_UNSCALED) else text
+
+
+def refused_amount(metric: str, nanos: int, form: Format) -> str:
+    """Like `shown_amount`, but for the part of a refusal that has the format of a ResourceQuota's.
+
+    CPUs and sizes are exact and have no decimal point. Flyte parses them, and would read `1.2Ti` as one byte.
+    A size gets the shorter of its binary and decimal forms, because a pod and a limit may use different ones.
+    """
+    if form == "BinarySI" or is_size(metric):
+        return min(text_of(nanos, form), text_of(nanos, "BinarySI"), text_of(nanos, "DecimalSI"), key=len)
+    return text_of(nanos, form) if _is_cpu(metric) else shown_amount(metric, nanos, form)
 
 
 def money_text(nanos: int, currency: str, *, per_hour: bool = False) -> str:
@@ -225,6 +236,10 @@ def parsed_nanos(value: object) -> Nanos | None:
         return nanos_of(value)
     except ValueError:
         return None
+
+
+def _is_cpu(metric: str) -> bool:
+    return metric.rpartition(".")[2] == "cpu"
 
 
 def _money(nanos: int) -> str:

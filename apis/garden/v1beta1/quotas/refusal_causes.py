@@ -25,7 +25,7 @@ from datetime import datetime
 from typing import Any, ClassVar, Final
 from urllib.parse import quote, unquote
 
-from apis.garden.v1beta1.common.amounts import shown_amount
+from apis.garden.v1beta1.common.amounts import refused_amount, shown_amount
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, canonical_metric, format_of_limit
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import unit_suffix
@@ -126,7 +126,7 @@ class ExceededLimit(_QuotaMetric):
     def row(self) -> tuple[str, ...]:
         """Returns the metric's name and its formatted amounts, as a row for `exceeded_message`."""
         amounts = self.requested, self.used, self.limited
-        return self.name, *(shown_amount(self.metric, nanos, self.format) for nanos in amounts)
+        return self.name, *(refused_amount(self.metric, nanos, self.format) for nanos in amounts)
 
 
 @valueclass

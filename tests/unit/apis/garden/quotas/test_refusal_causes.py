@@ -7,6 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from admission.quota.model.refusal import exceeded
+from admission.quota.model.usage import limits_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import (
     ExceededLimit,
@@ -17,7 +19,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import (
     refusal_message,
     shortages_of,
 )
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import NANOS, nanos_of
 
 JUNE = datetime(2026, 6, 1, tzinfo=UTC)
 
@@ -78,3 +80,25 @@ def test_a_mistaken_amount_is_never_worth_a_retry() -> None:
 
     assert "exceeded quota" not in message
     assert "it is too big" in message
+
+
+@pytest.mark.parametrize(
+    ("metric", "requested", "limit", "shown_request", "shown_limit"),
+    [
+        ("limits.memory", "64Gi", "1.2Ti", "64Gi", "1319413953331200m"),
+        ("limits.memory", "64Gi", "1T", "64Gi", "1T"),
+        ("limits.memory", "1.5Gi", "1.5Ti", "1536Mi", "1536Gi"),
+        ("requests.memory", "500M", "1Gi", "500M", "1Gi"),
+        ("requests.memory", "1.2Gi", "1Gi", "1288490188800m", "1Gi"),
+        ("limits.cpu", "1.5", "1.0005", "1500m", "1000500u"),
+    ],
+)
+def test_refused_cpus_and_sizes_are_exact_and_whole(metric, requested, limit, shown_request, shown_limit) -> None:
+    on_server = exceeded(
+        QuotaRef("a", "b"), limits_of({metric: limit}), {metric: nanos_of(limit)}, {metric: nanos_of(requested)}
+    )
+    in_meter = shortages_of([asdict(on_server[0].cause())])
+
+    expected = f"requested: {metric}={shown_request}, used: {metric}={shown_limit}, limited: {metric}={shown_limit} "
+    assert expected in refusal_message(on_server)
+    assert expected in refusal_message(in_meter)
