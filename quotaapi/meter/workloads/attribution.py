@@ -26,6 +26,10 @@ FRAMEWORKS: Final = {
     "actions.github.com/scale-set-name": "RunnerScaleSet",
     "project.runner.gitlab.com/name": "GitLabProject",
     "hub.jupyter.org/username": "Notebook",
+    "prefect.io/flow-name": "Flow",
+    "dagster/job": "DagsterJob",
+    "skypilot-cluster-name": "SkyCluster",
+    "nextflow.io/processName": "NextflowProcess",
 }
 """Maps a label that names a workload to the kind that reports show for it. The first match wins.
 

@@ -56,6 +56,22 @@ def test_the_documented_labels_name_a_workload_in_reports_but_not_for_admission(
         assert (attribution_of(pod, ()).workload, workload_of(pod)) == (f"{kind}/etl", None)
 
 
+@pytest.mark.parametrize(
+    ("label", "workload"),
+    [
+        ("prefect.io/flow-name", "Flow/etl"),
+        ("dagster/job", "DagsterJob/etl"),
+        ("skypilot-cluster-name", "SkyCluster/etl"),
+        ("nextflow.io/processName", "NextflowProcess/etl"),
+    ],
+)
+def test_the_runs_of_a_pipeline_share_a_row_whether_or_not_they_have_jobs(label: str, workload: str) -> None:
+    jobs = [[{"kind": "Job", "name": f"run-{number}", "controller": True}] for number in range(40)]
+    pods = [{"metadata": {"labels": {label: "etl"}, "ownerReferences": owners}} for owners in (*jobs, [])]
+
+    assert {attribution_of(pod, ()).workload for pod in pods} == {workload}
+
+
 def test_a_pod_is_the_owner_unless_something_else_is_the_controller() -> None:
     owners = [{"kind": "Pod", "name": "driver"}, {"kind": "Job", "name": "train", "controller": True}]
 
