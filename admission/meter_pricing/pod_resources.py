@@ -1,7 +1,10 @@
 """Adds up the resource requests and limits of a pod, as core ResourceQuota does in Kubernetes 1.34.
 
-It follows kubernetes `pkg/quota/v1/evaluator/core/pods.go` and component-helpers `resource/helpers.go`. The
-only addition is that GPU slices also count as GPUs.
+It follows kubernetes `pkg/quota/v1/evaluator/core/pods.go` and component-helpers `resource/helpers.go`. In
+addition, GPU slices also count as GPUs.
+
+Newer versions of Kubernetes can also resize init containers and pod-level resources. Their status counts here too,
+because a tenant could otherwise lower their usage and their bill with a resize that the kubelet never applies.
 """
 
 import re
@@ -26,78 +29,49 @@ _RESIZABLE: Final = ("cpu", "memory")
 _HUGE_PAGES: Final = "hugepages-"
 
 _Resources = dict[str, Nanos]
-_Resized = Callable[[Object, Object, str], _Resources]
-"""A function that returns the `requests` or `limits` of a resizable container, given its spec and status."""
+_OfContainer = Callable[[Object, Object, str, bool], _Resources]
+"""A function that returns a container's `requests` or `limits`.
+
+It takes the container's spec, its status, the side, and whether it keeps running once the pod has been initialized.
+"""
 
 
 def pod_resources(spec: Object, status: Object, generation: int = 0, weights: GpuWeights = DEFAULT_WEIGHTS) -> Usage:
     """Returns a pod's total `requests.*` and `limits.*` metrics. Raises ValueError for an invalid quantity."""
     infeasible = _is_resize_infeasible(status, generation)
 
-    def charged(container: Object, actual: Object, side: str) -> _Resources:
+    def charged(container: Object, actual: Object, side: str, _keeps_running: bool) -> _Resources:
         if actual.get("resources") is None:
             return _stated(container, side)
-        return _largest(
-            {} if infeasible else _stated(container, side),
-            _stated(actual, side),
-            amounts(actual.get("allocatedResources")) if side == "requests" else {},
-        )
+        return _largest({} if infeasible else _stated(container, side), _reported(actual, side))
 
-    return weights.with_slices(_usage(spec, status, charged))
+    return weights.with_slices(_usage(spec, status, charged, counts_spec=not infeasible))
 
 
-def running_pod_resources(spec: Object, status: Object, weights: GpuWeights) -> Usage:
+def running_pod_resources(spec: Object, status: Object, generation: int, weights: GpuWeights) -> Usage:
     """Returns the `requests.*` and `limits.*` that a started pod currently has on its node.
 
     A resize only counts once the pod's status shows it. Raises ValueError for an invalid quantity.
     """
-    is_resizing = find_condition(status, "PodResizePending") is not None
+    is_pending = find_condition(status, "PodResizePending") is not None
+    is_unseen = status.get("observedGeneration", generation) < generation
+    is_applied = not (is_pending or is_unseen or find_condition(status, "PodResizeInProgress"))
 
-    def running(container: Object, actual: Object, side: str) -> _Resources:
+    def running(container: Object, actual: Object, side: str, keeps_running: bool) -> _Resources:
         stated = _stated(container, side)
-        if actual.get("resources") is None and not is_resizing:
+        if actual.get("resources") is None and not (is_pending and keeps_running):
             return stated
         fixed = {name: nanos for name, nanos in stated.items() if name not in _RESIZABLE}
         return fixed | _stated(actual, side)
 
-    return weights.with_slices(_usage(_as_applied(spec, status), status, running))
+    return weights.with_slices(_usage(spec, status, running, counts_spec=is_applied))
 
 
-def _as_applied(spec: Object, status: Object) -> Object:
-    """Returns a pod's spec, updated with the resources that the pod's status reports.
-
-    Only the pod-level resources and those of init containers are replaced.
-
-    Newer versions of Kubernetes can resize these resources too, and the status shows what the kubelet has
-    applied. If the spec were used instead, a tenant could lower their bill by asking for a resize that the
-    kubelet rejects.
-    """
-
-    result = _with_reported_resources(spec, status)
-    if not spec.get("initContainers"):
-        return result
-    statuses = {entry["name"]: entry for entry in status.get("initContainerStatuses") or ()}
-    init_containers = [
-        _with_reported_resources(container, statuses.get(container.get("name"), {}))
-        for container in spec["initContainers"]
-    ]
-    return {**result, "initContainers": init_containers}
-
-
-def _with_reported_resources(owner: Object, status: Object) -> Object:
-    """Returns a copy of a container or pod spec. In the copy, the CPU and memory amounts are taken from `status`."""
-    if not owner.get("resources") or not status.get("resources"):
-        return owner
-    resources = dict(owner["resources"])
-    for side in ("requests", "limits"):
-        reported = status["resources"].get(side) or {}
-        if resizable := {name: reported[name] for name in _RESIZABLE if name in reported}:
-            resources[side] = (resources.get(side) or {}) | resizable
-    return {**owner, "resources": resources}
-
-
-def _usage(spec: Object, status: Object, resized: _Resized) -> Usage:
-    requests, limits = (_of_pod(spec, status, side, resized) for side in ("requests", "limits"))
+def _usage(spec: Object, status: Object, of_container: _OfContainer, *, counts_spec: bool) -> Usage:
+    requests, limits = (
+        _container_level(spec, status, side, of_container) | _pod_level(spec, status, side, counts_spec=counts_spec)
+        for side in ("requests", "limits")
+    )
     for name, nanos in amounts(spec.get("overhead")).items():
         requests[name] = requests.get(name, ZERO) + nanos
         if limits.get(name):
@@ -158,24 +132,37 @@ def _is_counted(name: str) -> bool:
     return name in _COMPUTE or name.startswith(_HUGE_PAGES) or is_extended
 
 
-def _of_pod(spec: Object, status: Object, side: str, resized: _Resized) -> _Resources:
-    """Returns a pod's total requests or total limits, depending on `side`. The pod overhead is not included."""
-    reported = {
+def _pod_level(spec: Object, status: Object, side: str, *, counts_spec: bool) -> _Resources:
+    """Returns the pod-level requests or limits, without the overhead. They replace the sums of the containers.
+
+    An amount in the status replaces the one in the spec. With `counts_spec`, the larger of the two counts instead.
+
+    The kubelet reads `status.resources` back from the pod's cgroup, which rounds down, so a request of 50m can
+    appear as 28m. `status.allocatedResources` is exact. Both include the overhead.
+    """
+    stated = _stated(spec, side)
+    if not stated:
+        return stated
+    total = {name: nanos for name, nanos in stated.items() if name in _RESIZABLE or name.startswith(_HUGE_PAGES)}
+    overhead = amounts(spec.get("overhead"))
+    for name, nanos in _reported(status, side).items():
+        if name in _RESIZABLE and name in stated:
+            total[name] = max(nanos - overhead.get(name, ZERO), stated[name] if counts_spec else ZERO)
+    return total
+
+
+def _container_level(spec: Object, status: Object, side: str, of_container: _OfContainer) -> _Resources:
+    """Returns the total requests or total limits of a pod's containers, depending on `side`."""
+    statuses = {
         entry["name"]: entry
         for key in ("containerStatuses", "initContainerStatuses")
         for entry in status.get(key) or ()
     }
 
-    def of_container(container: Object, resizable: bool) -> _Resources:
-        if resizable:
-            return resized(container, reported.get(container.get("name"), {}), side)
-        return _stated(container, side)
+    def with_status(container: Object, keeps_running: bool) -> _Resources:
+        return of_container(container, statuses.get(container.get("name"), {}), side, keeps_running)
 
-    total = _of_containers(spec, of_container)
-    for name, nanos in _stated(spec, side).items():
-        if name in ("cpu", "memory") or name.startswith(_HUGE_PAGES):
-            total[name] = nanos
-    return total
+    return _of_containers(spec, with_status)
 
 
 def _of_containers(spec: Object, of_container: Callable[[Object, bool], _Resources]) -> _Resources:
@@ -214,6 +201,12 @@ def _is_resize_infeasible(status: Object, generation: int) -> bool:
 
 def _stated(owner: Object, side: str) -> _Resources:
     return amounts((owner.get("resources") or {}).get(side))
+
+
+def _reported(status: Object, side: str) -> _Resources:
+    """Returns the larger of the applied and the allocated amounts in the status of a pod or a container."""
+    allocated = amounts(status.get("allocatedResources")) if side == "requests" else {}
+    return _largest(_stated(status, side), allocated)
 
 
 def _add(total: _Resources, more: _Resources) -> None:

@@ -94,7 +94,7 @@ def pod_usage(pod: Object, now_seconds: float, weights: GpuWeights, *, node_is_l
     charged = {"pods": NANOS, **pod_resources(spec, status, generation, weights)}
     running = None
     if status.get("startTime"):
-        running = {"pods": NANOS, **running_pod_resources(spec, status, weights)}
+        running = {"pods": NANOS, **running_pod_resources(spec, status, generation, weights)}
     if running != charged and node_of(pod) and _is_large(pod):
         running = charged
     return Amounts(charged, running, end)

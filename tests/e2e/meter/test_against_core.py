@@ -7,6 +7,7 @@ from itertools import count
 
 import pytest
 
+from admission.meter_pricing.pod_resources import with_default_requests
 from apis.meta.types.quantity import NANOS, nanos_of
 from tests.helpers.clients.api import Api
 from tests.helpers.kubernetes.cluster import Object, RealCluster
@@ -117,7 +118,11 @@ class RandomObjects:
         status: Object = {
             "phase": "Running",
             "containerStatuses": [self._reported(container) for container in spec["containers"]],
-            "initContainerStatuses": [self._reported(container) for container in spec["initContainers"]],
+            # Kubernetes 1.34 can't resize a plain init container, so a kubelet reports the amounts in its spec.
+            "initContainerStatuses": [
+                self._reported(container) if "restartPolicy" in container else container
+                for container in with_default_requests(spec)["initContainers"]
+            ],
         }
         await self._write("PATCH", f"pods/{name}/status", {"status": status}, headers=MERGE)
         resources = {"requests": {"cpu": f"{self._random.randint(1, 2000)}m"}}

@@ -130,10 +130,15 @@ def test_the_resize_after_an_infeasible_one_is_not_free(generation, counted) -> 
     assert pod_cost(obj) == running(cpu=counted)
 
 
-def test_the_status_of_a_plain_init_container_does_not_count() -> None:
-    obj = pod(init=[container(cpu=1)], status={"initContainerStatuses": [container(cpu=2)]})
+@pytest.mark.parametrize(
+    ("wanted", "reason", "counted"), [(1, "Deferred", 8), (9, "Deferred", 9), (9, "Infeasible", 8)]
+)
+def test_an_init_container_or_a_whole_pod_is_resized_like_a_container(wanted, reason, counted) -> None:
+    status = {"conditions": [INFEASIBLE[0] | {"reason": reason}]}
+    with_init = pod(init=[container(cpu=wanted)], status=status | {"initContainerStatuses": [container(cpu=8)]})
+    whole = pod(container(), resources=resources(cpu=wanted), status=status | {"resources": resources(cpu=8)})
 
-    assert pod_cost(obj) == running(cpu=1)
+    assert pod_cost(with_init) == pod_cost(whole) == running(cpu=counted)
 
 
 @pytest.mark.parametrize("phase", ["Succeeded", "Failed"])

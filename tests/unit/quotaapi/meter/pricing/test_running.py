@@ -138,3 +138,44 @@ def test_lowering_a_pod_or_an_init_container_lowers_the_bill_only_once_it_is_app
     found = price("pods", pod(container(), status=STARTED | shown, **spec))
 
     assert found.running == running(cpu=8) | COUNT
+
+
+@pytest.mark.parametrize(
+    ("spec", "shown", "spent"),
+    [
+        pytest.param({"resources": resources(cpu="50m")}, {"cpu": "28m"}, {"cpu": "50m"}, id="rounded"),
+        pytest.param(
+            {"resources": resources(memory="1Gi")},
+            {"cpu": "2m", "memory": "1Gi"},
+            {"cpu": "10m", "memory": "1Gi"},
+            id="only a container requests CPUs",
+        ),
+        pytest.param(
+            {"resources": resources(cpu="1/2", memory="1Gi/2Gi"), "overhead": {"cpu": "250m", "memory": "1Gi"}},
+            {"cpu": "1244m/2250m", "memory": "1Gi/3Gi"},
+            {"cpu": "1250m/2250m", "memory": "2Gi/3Gi"},
+            id="with overhead",
+        ),
+    ],
+)
+def test_a_pod_spends_its_exact_request_rather_than_what_its_cgroup_shows(spec, shown, spent) -> None:
+    found = price("pods", pod(container(cpu="10m"), status=STARTED | {"resources": resources(**shown)}, **spec))
+
+    assert found.running == found.usage == running(**spent) | COUNT
+
+
+@pytest.mark.parametrize("wanted", ["10m", "1000"])
+@pytest.mark.parametrize(
+    "progress",
+    [
+        {"observedGeneration": 1},
+        {"conditions": INFEASIBLE},
+        {"conditions": [{"type": "PodResizeInProgress", "status": "True"}]},
+    ],
+)
+def test_a_pod_spends_its_exact_allocation_during_a_resize(wanted: str, progress: Object) -> None:
+    status = STARTED | progress | {"resources": resources(cpu="28m"), "allocatedResources": {"cpu": "50m"}}
+    obj = pod(container(), resources=resources(cpu=wanted), status=status)
+    obj["metadata"]["generation"] = 2
+
+    assert price("pods", obj).running == running(cpu="50m") | COUNT
