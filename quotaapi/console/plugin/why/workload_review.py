@@ -5,13 +5,16 @@ multiplies. A *replica* is a pod with the claims that are created and deleted wi
 outlive their pods, so they are counted separately.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
 
+from admission.meter_pricing.pod_resources import amounts
 from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.common.metric_names import COST, DEVICE_CLASS_RESOURCE, DEVICES_OF_CLASS, is_extended_resource
+from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS, count_metric
 from apis.kubernetes.nodes import PLACEMENT_FIELDS, may_run_on, with_daemon_tolerations
-from apis.kubernetes.pods import is_gated
+from apis.kubernetes.pods import containers_of, is_gated, node_of
 from apis.kubernetes.workloads import REPLICA_SET_OWNERS
 from apis.meta.unstructured import at, dict_at, list_at, text_at
 from apis.meta.values import Object
@@ -65,6 +68,8 @@ class WorkloadReview:
 
         await self._add(price, "Pod", replicas - len(kept))
         await self._add_claims(claims, kept, replicas)
+        if len(kept) < replicas or not all(map(node_of, kept)):
+            need.doubts += _doubts_about_devices(price.admitted or pod)
         volumes = await self._add_stateful_volumes(replicas)
         kept_names = set(map(name_of, kept))
         old = [await self._current(other) for other in pods if name_of(other) not in kept_names]
@@ -232,3 +237,29 @@ class WorkloadReview:
             notes.append("Checked the pod as it will be once its scheduling gates are removed.")
         if at(self._workload, "spec", "suspend") or at(self._workload, "spec", "paused"):
             notes.append("It was checked as if it had been resumed.")
+
+
+def _doubts_about_devices(pod: Object) -> Iterator[Doubt]:
+    """Yields a doubt for each resource for which the scheduler may create a ResourceClaim. No dry run shows that."""
+    names = {
+        name
+        for container in containers_of(pod["spec"])
+        for side in ("requests", "limits")
+        for name, nanos in amounts(dict_at(container, "resources", side)).items()
+        if nanos
+    }
+    for name in sorted(names):
+        if name.startswith(DEVICE_CLASS_RESOURCE):
+            yield Doubt(f"{name} is only checked when the pod is scheduled.", _may_count_devices)
+        elif is_extended_resource(f"requests.{name}"):
+            text = f"if a DeviceClass serves {name}, its limit is only checked when the pod is scheduled."
+            yield Doubt(text, _counts_resource_claims)
+
+
+def _counts_resource_claims(metric: str) -> bool:
+    return metric.endswith(DEVICES_OF_CLASS) or metric == count_metric(RESOURCE_CLAIMS)
+
+
+def _may_count_devices(metric: str) -> bool:
+    is_of_class = DEVICE_CLASS_RESOURCE in metric or _counts_resource_claims(metric)
+    return is_of_class or metric == COST or is_extended_resource(metric) or is_custom(metric)

@@ -32,6 +32,7 @@ from tests.helpers.objects.builders import a_claim, a_core, a_quota
 START = datetime(2026, 1, 1, tzinfo=UTC)
 GATED = {"schedulingGates": [{"name": "example.com/queue"}]}
 CLUSTER_SCOPED = {"Namespace": "namespaces", "ClusterPolicy": "clusterpolicies", "ClusterIssuer": "clusterissuers"}
+GPU_CLASS = "deviceclass.resource.kubernetes.io/gpu.nvidia.com"
 TEMPLATE = {"template": {"spec": {"containers": [{"name": "main"}]}}}
 
 
@@ -210,6 +211,38 @@ async def test_pods_that_grow_do_not_fit_under_a_spent_budget(cluster: Cluster, 
 
     assert await cluster.verdict(deployment(3, cpus=8)) == "refused"
     assert await cluster.verdict(deployment(3)) == "fits"
+
+
+def with_devices(resource: str, count: int = 1) -> Object:
+    resources = {"requests": {"cpu": "1"}, "limits": {resource: count}}
+    return deployment(3, containers=[{"name": "main", "resources": resources}])
+
+
+@pytest.mark.parametrize(
+    ("resource", "limits", "verdict"),
+    [
+        (GPU_CLASS, {"requests.nvidia.com/gpu": "0"}, "unknown"),
+        (GPU_CLASS, {"gpu.nvidia.com.deviceclass.resource.k8s.io/devices": "0"}, "unknown"),
+        (GPU_CLASS, {"cost": "3"}, "unknown"),
+        (GPU_CLASS, {"requests.cpu": "3"}, "fits"),
+        ("nvidia.com/gpu", {"gpu.nvidia.com.deviceclass.resource.k8s.io/devices": "0"}, "unknown"),
+        ("nvidia.com/gpu", {"requests.nvidia.com/gpu": "3"}, "fits"),
+    ],
+)
+async def test_devices_that_the_scheduler_claims_may_not_fit(cluster: Cluster, resource, limits, verdict) -> None:
+    await cluster.limit(metrics=limits)
+
+    assert await cluster.verdict(with_devices(resource)) == verdict
+    assert await cluster.verdict(with_devices(resource, 0)) == "fits"
+
+
+@pytest.mark.parametrize(("node", "verdict"), [("", "unknown"), ("worker", "fits")])
+async def test_an_existing_pod_has_its_devices_once_it_is_scheduled(cluster: Cluster, node, verdict) -> None:
+    await cluster.limit(metrics={"requests.nvidia.com/gpu": "0"})
+    workload = with_devices(GPU_CLASS)
+    cluster.deploy(workload, spec=workload["spec"]["template"]["spec"] | {"nodeName": node})
+
+    assert await cluster.verdict(workload) == verdict
 
 
 async def test_pods_that_shrink_fit_although_the_quota_is_full(cluster: Cluster) -> None:
