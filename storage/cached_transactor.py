@@ -11,10 +11,10 @@ from collections.abc import Awaitable, Callable, Collection, Mapping
 
 from cachetools import TTLCache
 
+from apis.meta.coalesced_reads import CoalescedReads
 from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Snapshot, Transaction, TransactionConflict, Unavailable
-from storage.coalesced_reads import CoalescedReads
 from storage.interface import Backend
 from storage.locks import Locks
 from storage.restore_detection import RESTORED

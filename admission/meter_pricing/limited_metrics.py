@@ -27,7 +27,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Final, TypeVar, cast
 
-from apis.garden.v1beta1.common.metric_names import is_fixed_name
+from apis.garden.v1beta1.common.metric_names import COST, is_fixed_name
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import is_evicting, limited_metrics
 from apis.garden.v1beta1.quotas.quota import parent_of
@@ -62,6 +62,8 @@ class Quota:
     parent: QuotaRef | None
     created: str
     evicts: bool
+    limits_cost: bool = False
+    """Whether it has a limit on the hourly cost. A budget doesn't count."""
 
 
 def parse_quota(obj: Object) -> Quota:
@@ -79,6 +81,7 @@ def parse_quota(obj: Object) -> Quota:
         parent=parent_of(quota),
         created=quota["metadata"].get("creationTimestamp", ""),
         evicts=selector is not None and is_evicting(quota),
+        limits_cost=COST in spec.get("metrics", {}),
     )
 
 

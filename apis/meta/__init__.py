@@ -6,6 +6,7 @@ backoff.py           delays between retries
 clock.py             the wall clock
 token_bucket.py      a rate limit that can be overdrawn
 connections.py       detection of connections that have fallen silent
+coalesced_reads.py   one request for many concurrent readers
 resolver.py          DNS lookups that fall back to the last known addresses
 metrics.py           Prometheus metrics with a stability level
 encoding/            JSON and YAML

@@ -1,7 +1,12 @@
 """Keeps a local copy of a collection by listing it and then watching for changes, like client-go's informer.
 
 Each object is converted as it arrives, so only the data that the caller needs stays in memory. Callbacks are
-synchronous, so other tasks only ever see a consistent state.
+synchronous, so they have run by the time that another task sees a change.
+
+A list of 40,000 objects takes many seconds, and the caller can't be blind for that long. So **the watch starts after
+the first page**, at the list's resourceVersion, and runs beside the remaining pages. Events are newer than any page, so
+a page doesn't overwrite an object that an event has reported. When the list is complete, the objects that neither has
+mentioned are removed. Pages update the copy in place, so the collection is never in memory twice.
 
 While the collection can't be read, the copy is left unchanged. That is true even after a 404, which may just
 come from a proxy without a backend. Emptying the copy in that case would turn off policies or release quota
@@ -11,9 +16,8 @@ that is still in use.
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing
-from http import HTTPStatus
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
 from apis.meta.backoff import Backoff
@@ -21,7 +25,7 @@ from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import Forbidden, KubeError, NotFound
 from quotaapi.kube.keys import Key, key_of
-from quotaapi.kube.listing import list_all
+from quotaapi.kube.listing import Progress, list_pages
 
 if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library.
     from quotaapi.kube.api_client import KubeClient
@@ -37,11 +41,13 @@ Behind a proxy, only the end of a watch tells a quiet collection from a dead con
 55 seconds, which leaves 35 seconds to list the collection before the copy is 90 seconds old.
 """
 PAUSE_SECONDS: Final = 1.0
-"""The minimum pause between two lists, which prevents a busy loop if watches end immediately."""
+"""The minimum time between the starts of two lists, which prevents a busy loop if watches end immediately."""
 LONGEST_PAUSE_SECONDS: Final = 10.0
 """The maximum pause between retries. It also limits how long this server stays unready after kube-apiserver
 restarts.
 """
+MAX_ABANDONED_LISTS: Final = 3
+"""How many lists in a row may start over because their watch has ended. The next one is completed without a watch."""
 
 
 class RetryPauses:
@@ -88,7 +94,7 @@ class Informer(Generic[T]):
 
     * `changed(key, old_value)`, called for each value that changes;
     * `listed()`, called after each list;
-    * `updated()`, called after each list, event or failure.
+    * `updated()`, called after each list or failure, and after each event once the informer has synced.
 
     The options are:
 
@@ -106,10 +112,8 @@ class Informer(Generic[T]):
     * `synced` is set after the first successful list.
     * `tried` is set after the first attempt to list, even if it failed.
     * `error` is the most recent failure since the last successful list.
-    * `is_watching` is false while the informer is waiting for a new list, so `values` may be stale.
+    * `is_watching` is false from the end of a watch until the next list is complete, so `values` may be stale.
     * `heard_at` is the monotonic time of the last sign of life: a list, an event or the regular end of a watch.
-    * `has_expired` is true during that wait if the last watch ended with a 410, as happens after etcd is
-      restored from a backup.
     """
 
     def __init__(
@@ -136,19 +140,25 @@ class Informer(Generic[T]):
         self._changed = changed
         self._listed = listed
         self._updated = updated
-        self._selection = {"fieldSelector": selector} if selector else {}
+        self.selection = {"fieldSelector": selector} if selector else {}
         self._optional = optional
         self._relist_seconds = relist_seconds
         self._watches = watch
-        self._watch_query = {**self._selection, **(watch_query or {})}
+        self._watch_query = {**self.selection, **(watch_query or {})}
         self._retry = RetryPauses(path, expected)
         self.values: dict[Key, T] = {}
         self.synced = asyncio.Event()
         self.tried = asyncio.Event()
         self.error: Exception | None = None
-        self.is_watching = False
-        self.has_expired = False
         self.heard_at = time.monotonic()
+        self._has_watch = False
+        self._abandoned_lists = 0
+        self._seen: set[Key | None] | None = None
+        """The keys that the current list or its watch has mentioned. It is None once the list is complete."""
+
+    @property
+    def is_watching(self) -> bool:
+        return self._has_watch and self._seen is None
 
     @property
     def fault(self) -> str:
@@ -168,8 +178,9 @@ class Informer(Generic[T]):
     async def run(self, sleep: Callable[[float], Awaitable[None]] = asyncio.sleep) -> None:
         """Runs until cancelled."""
         while True:
+            earliest_list = time.monotonic() + PAUSE_SECONDS
             try:
-                await self._follow(await self._list())
+                await self._list_and_watch()
             # No response from the cluster, however unexpected, may end the process. `fault` reports the
             # error.
             except Exception as error:  # noqa: BLE001
@@ -177,53 +188,83 @@ class Informer(Generic[T]):
                 await sleep(self._retry.failed(error))
             else:
                 self._retry.succeeded()
-                await sleep(PAUSE_SECONDS if self._watches else self._relist_seconds)
+                await sleep(max(earliest_list - time.monotonic(), 0) if self._watches else self._relist_seconds)
 
     def put(self, obj: Object) -> None:
         if (key := self._key(obj)) is not None:
             before = self.values.get(key)
-            self.values[key] = self._convert(obj)
-            if before != self.values[key]:
+            value = self._convert(obj)
+            if key not in self.values or value != before:
+                self.values[key] = value
                 self._changed(key, before)
 
     def remove(self, obj: Object) -> None:
         if (key := self._key(obj)) is not None and key in self.values:
             self._changed(key, self.values.pop(key))
 
-    def replace(self, values: dict[Key, T]) -> None:
-        """Replaces all values, and calls `changed` for each one that differs.
-
-        This is called with the result of each list. Pass an empty dict if the resource no longer exists.
-        """
-        before = self.values
-        self.values = values
+    def clear(self) -> None:
+        """Removes all values. Call it if the resource no longer exists."""
         self.synced.set()
-        for key in before.keys() | values.keys():
-            if before.get(key) != values.get(key):
-                self._changed(key, before.get(key))
+        self._keep_only(set())
+        self._listed()
 
-    async def _list(self) -> str:
-        items, version = await list_all(
-            self._client, self.path, self._selection, lambda obj: (self._key(obj), self._convert(obj))
-        )
+    def _keep_only(self, keys: set[Key | None]) -> None:
+        for key in self.values.keys() - keys:
+            self._changed(key, self.values.pop(key))
+
+    async def _list_and_watch(self) -> None:
+        """Lists the collection and watches it, until a new list is needed."""
+        self._seen = set()
+        async with aclosing(list_pages(self._client, self.path, self.selection, self._put_listed)) as pages:
+            first = await anext(pages)
+            self._has_watch = self._watches
+            # In a TaskGroup, a failure of the watch would always cancel the list.
+            watch = asyncio.create_task(self._follow(first.version))  # noqa: TID251
+            try:
+                if first.is_complete or await self._read_remaining(pages):
+                    self._complete_list(self._seen)
+                await watch
+            finally:
+                self._end_watch()
+                watch.cancel()
+                await asyncio.gather(watch, return_exceptions=True)
+
+    def _put_listed(self, obj: Object) -> None:
+        if self._seen is not None and (key := self._key(obj)) not in self._seen:
+            self._seen.add(key)
+            self.put(obj)
+
+    async def _read_remaining(self, pages: AsyncIterator[Progress]) -> bool:
+        """Reads the pages after the first. Returns False if the list should start over, to get a new watch."""
+        may_abandon = self._watches and self.synced.is_set() and self._abandoned_lists < MAX_ABANDONED_LISTS
+        async for page in pages:
+            if may_abandon and not self._has_watch and not page.is_complete:
+                self._abandoned_lists += 1
+                return False
+        return True
+
+    def _complete_list(self, seen: set[Key | None]) -> None:
         self.heard_at = time.monotonic()
         self._optional = False
+        self._abandoned_lists = 0
         self.error = None
-        self.has_expired = False
-        self.replace({key: value for key, value in items if key is not None})
+        self.synced.set()
+        self._keep_only(seen)
+        self._seen = None
         self.tried.set()
         self._listed()
         self._updated()
-        return version
 
     async def _follow(self, version: str) -> None:
         """Watches for changes, starting at a list's resourceVersion, until a new list is needed."""
-        self.is_watching = self._watches
         try:
             while self._watches and (version := await self._watch(version)):
                 pass
         finally:
-            self.is_watching = False
+            self._end_watch()
+
+    def _end_watch(self) -> None:
+        self._has_watch = False
 
     async def _watch(self, version: str) -> str:
         """Runs one watch and applies its events.
@@ -241,19 +282,28 @@ class Informer(Generic[T]):
             async for event in events:
                 # A successful list isn't enough to reset the backoff, because the client may be allowed to
                 # list but not to watch.
-                self._retry.succeeded()
+                if self.is_watching:
+                    self._retry.succeeded()
                 kind = event.get("type")
                 obj = event["object"]
                 if kind == "ERROR":
-                    self.has_expired = obj.get("code") == HTTPStatus.GONE
                     return ""
                 self.heard_at = time.monotonic()
                 version = text_at(obj, "metadata", "resourceVersion") or version
                 if kind != "BOOKMARK":
-                    (self.remove if kind == "DELETED" else self.put)(obj)
-                    self._updated()
+                    self._apply_event(obj, is_deleted=kind == "DELETED")
         self.heard_at = time.monotonic()
         return "" if self._relist_seconds or time.monotonic() < earliest_end else version
+
+    def _apply_event(self, obj: Object, *, is_deleted: bool) -> None:
+        if self._seen is not None:
+            self._seen.add(self._key(obj))
+        if is_deleted:
+            self.remove(obj)
+        else:
+            self.put(obj)
+        if self.synced.is_set():
+            self._updated()
 
     def _failed(self, error: Exception) -> None:
         self.error = error

@@ -6,8 +6,8 @@ previous one. If a page is still too large or too slow, it is abandoned, and the
 position with a page of one object.
 """
 
-from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Final, TypeVar
+from collections.abc import AsyncGenerator, Callable, Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -32,6 +32,13 @@ The limit is low because JSON such as `[{},{}]` takes up 25 times as much memory
 _PAGE_SIZE_FACTOR: Final = 4
 
 
+class Progress(NamedTuple):
+    """A list's resourceVersion, which is the same for all pages, and whether the last page has been read."""
+
+    version: str
+    is_complete: bool
+
+
 async def list_all(
     client: "KubeClient", path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
 ) -> tuple[list[T], str]:
@@ -41,6 +48,14 @@ async def list_all(
     fails.
     """
     items: list[T] = []
+    pages = [page async for page in list_pages(client, path, selection, lambda obj: items.append(reduce(obj)))]
+    return items, pages[-1].version
+
+
+async def list_pages(
+    client: "KubeClient", path: str, selection: Mapping[str, str], visit: Callable[[Object], None]
+) -> AsyncGenerator[Progress, None]:
+    """Lists a collection, calls `visit` on each object, and yields after each page. Raises KubeError."""
     query = dict(selection)
     limit = FIRST_PAGE_OBJECTS
     while True:
@@ -53,13 +68,16 @@ async def list_all(
                 raise
             limit = 1
             continue
-        items += map(reduce, items_of(response))
+        for item in items_of(response):
+            visit(item)
         query["continue"] = text_at(response.body, "metadata", "continue")
-        if not query["continue"]:
-            return items, text_at(response.body, "metadata", "resourceVersion")
+        progress = Progress(text_at(response.body, "metadata", "resourceVersion"), not query["continue"])
         fitting = limit * MAX_PAGE_BYTES // 2 // max(response.size, 1)
         limit = max(1, min(fitting, limit * _PAGE_SIZE_FACTOR, MAX_PAGE_OBJECTS))
         del response  # Otherwise, two pages would be in memory at once.
+        yield progress
+        if progress.is_complete:
+            return
 
 
 def items_of(response: KubeResponse) -> list[Object]:

@@ -1,4 +1,4 @@
-"""Runs the inventory, the controller and the reporter of one generation of one Meter."""
+"""Runs the inventory, the controller and the reporter of one Meter."""
 
 import asyncio
 from collections.abc import Container
@@ -38,6 +38,12 @@ class MeterRunner:
         self.reporter = Reporter(inventory, self._controller.refused, status, heard)
 
     async def run(self) -> None:
+        try:
+            await self._run()
+        finally:
+            self._inventory.free_memory()
+
+    async def _run(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.reporter.run())
             if fault := self._inventory.membership_fault:
@@ -82,7 +88,7 @@ class MeterRunner:
         served = await self._discover()
         # Check `missing` again, because the resource may have been installed during discovery.
         if objects.missing and not versions_of(resource.plural, served):
-            objects.replace({})
+            objects.clear()
         return absence(resource, served)
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -64,8 +65,8 @@ class MeteredResource:
 class MeterService:
     """Watches the Meters on the quota server, and maintains the claims for one cluster.
 
-    If a Meter's spec, the MeteredCluster, its Shoot or the emergency switch changes, the Meter gets a new inventory,
-    controller and reporter, as if the process had restarted. The server releases a deleted Meter's claims.
+    Each Meter has an inventory, a controller and a reporter, which keep running when the Meter is edited. The server
+    releases a deleted Meter's claims.
     """
 
     def __init__(
@@ -99,6 +100,7 @@ class MeterService:
         self._webhook = Webhook(self._context, self._inventories)
         self._heartbeats = Heartbeats(self._context, self._reporters)
         self.status = ClusterStatus(self._context, self._inventories)
+        self._is_warm = False
         self.synced = False
         """True once `resources` is known and reviews can be answered."""
 
@@ -129,11 +131,21 @@ class MeterService:
         """Whether the property `resources` is up to date.
 
         It isn't until the service has synced. When the emergency switch changes, it is outdated until every
-        Meter has been restarted with the new setting.
+        Meter has adopted the new setting.
         """
         is_emergency = self._context.is_emergency
         inventories = self._inventories.values()
         return self.synced and all(found.is_emergency == is_emergency for found in inventories)
+
+    def is_warming_up(self) -> bool:
+        """Reports whether this replica has just started, and should leave the reviews to the others for now.
+
+        Until it has listed the objects, it can neither release their quota nor recognize running services. But if no
+        other replica is working, it is better to review without that knowledge than not at all.
+        """
+        if self.synced and not any(reporter.is_catching_up() for reporter in self._reporters().values()):
+            self._is_warm = True
+        return not self._is_warm
 
     @property
     def context(self) -> MeterContext:
@@ -211,39 +223,38 @@ class MeterService:
         return {name: runner.reporter for name, (runner, _) in self._running.items()}
 
     def _follow_meters(self, tasks: asyncio.TaskGroup) -> bool:
-        """Stops and starts tasks so that they match the current Meters.
-
-        Returns whether any task was stopped or started.
-        """
+        """Stops, updates and starts the work so that it matches the current Meters. Returns whether any has changed."""
         meters = {key.name: meter for key, meter in self._meters.values.items()}
         outdated = [
             name
             for name, running in self._inventories.items()
-            if (running.meter, running.shoot) != (meters.get(name), self._context.shoot)
-            or running.is_emergency != self._context.is_emergency
-            or running.action != self._context.action_of(running.meter)
-            or running.membership_fault != self._context.membership.fault
+            if name not in meters or not running.can_follow(meters[name])
         ]
-        # The prices of ResourceClaims depend on the Meter `pods`.
-        pods_change = PODS in outdated or (PODS in meters and PODS not in self._inventories)
-        if pods_change and RESOURCE_CLAIMS in self._inventories.keys() - outdated:
-            outdated.append(RESOURCE_CLAIMS)
         for name in outdated:
             self._inventories.pop(name).retire()
             self._running.pop(name)[1].cancel()
-        new = meters.keys() - self._inventories.keys()
-        for name in sorted(new, key=lambda name: name != PODS):
-            pods = self._inventories.get(PODS) if name == RESOURCE_CLAIMS else None
-            inventory = Inventory(meters[name], self._context, pods)
+        # The prices of ResourceClaims depend on the Meter `pods`, so that one comes first.
+        changed = [self._follow(meters[name], tasks) for name in sorted(meters, key=lambda name: name != PODS)]
+        if PODS in self._inventories:
+            self._inventories[PODS].devices = self._inventories.get(RESOURCE_CLAIMS)
+        return bool(outdated) or any(changed)
+
+    def _follow(self, meter: RawMeter, tasks: asyncio.TaskGroup) -> bool:
+        name = meter["metadata"]["name"]
+        pods = self._inventories.get(PODS) if name == RESOURCE_CLAIMS else None
+        if inventory := self._inventories.get(name):
+            if not inventory.follow(meter, pods):
+                return False
+            self._running[name][0].reporter.start_over()
+        else:
+            inventory = Inventory(meter, self._context, pods)
             inventory.inventories = self._inventories
             self._inventories[name] = inventory
             runner = MeterRunner(inventory, self.status, self._heartbeats.heard)
             self._running[name] = runner, tasks.create_task(runner.run())
-            if not inventory.membership_fault:
-                _log.info("metering %s with the action %s", name, inventory.action)
-        if PODS in self._inventories:
-            self._inventories[PODS].devices = self._inventories.get(RESOURCE_CLAIMS)
-        return bool(outdated or new)
+        if not inventory.membership_fault:
+            _log.info("metering %s with the action %s", name, inventory.action)
+        return True
 
     def _relabelled(self, namespace: str) -> None:
         for inventory in self._inventories.values():

@@ -6,11 +6,11 @@ from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
 
+from apis.meta.coalesced_reads import CoalescedReads
 from apis.meta.storage.keys import INTERNAL, UNCACHED
 from apis.meta.storage.record import NO_HEADER, Record
 from apis.meta.storage.transaction import NoSpace, Snapshot, TransactionError, Unavailable
 from storage import versioner
-from storage.coalesced_reads import CoalescedReads
 from storage.etcd import records, wire
 from storage.etcd.base_reader import BaseReader
 from storage.etcd.client import Client

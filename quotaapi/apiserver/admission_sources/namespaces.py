@@ -68,7 +68,7 @@ class ClusterNamespaces:
     ) -> None:
         self._api = api
         self.on_change: Callable[[], None] = lambda: None
-        self.informer = Informer(client, PATH, _namespace, self._changed)
+        self.informer = Informer(client, PATH, _namespace, self._changed, listed=self._listed)
         self._terminated: TTLCache[str, None] = TTLCache(MAX_TERMINATED, FORCE_LIVE_LOOKUP_SECONDS, timer=monotonic)
         # Concurrent requests share a lookup; its result is not cached.
         self._lookups = ReviewCache[str, Namespace | None](lambda _name: 0.0, size=1, monotonic=monotonic, spawn=spawn)
@@ -113,6 +113,9 @@ class ClusterNamespaces:
     async def _look_up(self, name: str) -> Namespace | None:
         found = await self._api.find(f"{PATH}/{name}")
         return None if found is None else _namespace(found)
+
+    def _listed(self) -> None:
+        self.on_change()  # `known_namespaces` may have been None during the list.
 
     def _changed(self, key: Key, _before: Namespace | None) -> None:
         found = self.informer.values.get(key)

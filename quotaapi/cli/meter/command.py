@@ -113,7 +113,9 @@ async def _serve(
         fault = hub.connection_fault(service.context)
         if fault and (fault.reason == hub.CREDENTIAL_REFUSED or not service.synced):
             return fault.message
-        return "" if service.synced else "the Meters have not been read; see the log for details"
+        if not service.synced:
+            return "the Meters have not been read; see the log for details"
+        return "the existing objects are still being listed" if service.is_warming_up() else ""
 
     async with asyncio.TaskGroup() as tasks, AsyncExitStack() as stack:
         stack.callback(tasks.create_task(service.run()).cancel)

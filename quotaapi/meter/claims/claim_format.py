@@ -51,6 +51,7 @@ class Claim:
     """A QuotaClaim that was read from the server, reduced to the fields that the meter uses."""
 
     namespace: str
+    uid: str
     resource_version: str
     state: ClaimState
     finalizers: tuple[str, ...]
@@ -99,6 +100,7 @@ def parse_claim(obj: Object) -> Claim:
     parts = parts_in(status.get("lineItems", ()))
     return Claim(
         sys.intern(metadata["namespace"]),
+        metadata.get("uid", ""),
         metadata["resourceVersion"],
         ClaimState(asked, observed, requests, running, _parse_node(status), uid, parts),
         tuple(metadata.get("finalizers") or ()),

@@ -1,14 +1,40 @@
-"""Watches one Meter's claims, and finds them by the keys of their objects."""
+"""Watches one Meter's claims, finds them by the keys of their objects, and checks that a restore hasn't lost any.
 
-from collections.abc import Callable, Iterable, Sequence
+Whenever a watch ends early, as it does when a server restarts, the server's etcd may have been restored from a backup.
+A full quota could then look empty, so the webhook waits until the cache is *verified*: it has no claim that the server
+has lost. Objects whose claims are missing then show up in the backlog.
+
+A complete list verifies the cache, but in a large cluster that takes longer than a review can wait. There is a quicker
+way, because a restore only loses the most recent writes. **If one cached claim is still stored unchanged, no earlier
+write was lost.** So when a watch ends, the informer sets aside the newest claims. Once the next watch has started, it
+reads them again, newest first, until it finds one that is unchanged. That is usually the first. The newer ones have
+just been read, so the whole cache is then verified. If none is unchanged, the webhook has to wait for the list.
+
+The claims are only set aside from a verified cache. Any other cache may mix claims from before and after a restore,
+whose resourceVersions can't be compared.
+
+A verified cache can still lack the changes between the two watches, until the list gets to them. The controller calls
+`refresh` for the claims that can't wait for that.
+"""
+
+import asyncio
+import heapq
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from typing import Final
 
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
+from quotaapi.kube.listing import Progress
 from quotaapi.meter.claims.claim_format import Claim, parse_claim
 from quotaapi.meter.claims.client import ClaimStore
+
+NEWEST_CLAIMS: Final = 1024
+"""The number of claims to set aside. That is more than the meters can change in the seconds between two watches."""
+
+_READ_AT_ONCE: Final = 32
 
 
 class ClaimInformer(Informer[Claim]):
@@ -16,6 +42,8 @@ class ClaimInformer(Informer[Claim]):
 
     While a claim moves to another namespace, the object has several claims (see `claim_moves`). `values` then
     has the one that most needs to follow the object, and `of` returns them all. `changed` is called for any of them.
+
+    `verified` is called when `is_verified` becomes true, and again when the list is complete.
     """
 
     def __init__(
@@ -23,14 +51,22 @@ class ClaimInformer(Informer[Claim]):
         server: KubeClient,
         store: ClaimStore,
         changed: Callable[[Key, Claim | None], None],
-        listed: Callable[[], None],
+        verified: Callable[[], None],
     ) -> None:
         super().__init__(
-            server, store.collection, parse_claim, changed, listed=listed, selector=store.selector, key=self._listed_key
+            server,
+            store.collection,
+            parse_claim,
+            changed,
+            listed=self._verify,
+            selector=store.selector,
+            key=self._key_of,
         )
-        self._object_key = store.object_key
-        self._touch = changed
+        self._store = store
+        self._verified = verified
         self._several: dict[Key, list[Claim]] = {}
+        self._newest: list[tuple[Key, Claim]] = []
+        self.is_verified = False
 
     def of(self, key: Key) -> Sequence[Claim]:
         """Returns all claims of an object."""
@@ -40,35 +76,79 @@ class ClaimInformer(Informer[Claim]):
         """Returns an object's claim in one of the hub's namespaces."""
         return next((claim for claim in self.of(key) if claim.namespace == namespace), None)
 
+    async def refresh(self, namespace: str, key: Key) -> None:
+        """Reads an object's claim into the cache, if the watches may have missed a change. Raises KubeError."""
+        if self._may_be_stale(namespace, key):
+            await self._read(namespace, key)
+
     def put(self, obj: Object) -> None:
-        self._update(obj, [parse_claim(obj)])
+        if key := self._store.object_key(obj):
+            self._update(own_namespace(obj), key, parse_claim(obj))
 
     def remove(self, obj: Object) -> None:
-        self._update(obj, [])
+        if key := self._store.object_key(obj):
+            self._update(own_namespace(obj), key, None)
 
-    def replace(self, values: dict[Key, Claim]) -> None:
-        before = self._several
-        self._several = {}
-        main: dict[Key, Claim] = {}
-        for listed, claim in values.items():
-            key = Key(listed.namespace.partition("/")[2], listed.name)
-            if key in main:
-                self._several.setdefault(key, [main[key]]).append(claim)
-            main[key] = _main(self._several.get(key, [claim]))
-        super().replace(main)
-        for key in before.keys() | self._several.keys():
-            self._touch(key, self.values.get(key))
+    def _keep_only(self, keys: set[Key | None]) -> None:
+        gone = [(key, claim) for key, claim in self._claims() if _claim_key(claim.namespace, key) not in keys]
+        for key, claim in gone:
+            self._update(claim.namespace, key, None)
 
-    def _listed_key(self, claim: Object) -> Key | None:
-        """Returns a key that also has the claim's namespace, so that `replace` receives all claims of an object."""
-        key = self._object_key(claim)
-        return key and Key(f"{own_namespace(claim)}/{key.namespace}", key.name)
+    def _end_watch(self) -> None:
+        super()._end_watch()
+        if self.is_verified:
+            self.is_verified = False
+            self._newest = heapq.nlargest(NEWEST_CLAIMS, self._claims(), key=lambda pair: int(pair[1].resource_version))
 
-    def _update(self, obj: Object, new: Sequence[Claim]) -> None:
-        if (key := self._object_key(obj)) is None:
+    async def _read_remaining(self, pages: AsyncIterator[Progress]) -> bool:
+        if await self._has_unchanged_claim() and self._has_watch:
+            self.error = None
+            self._verify()
+        return await super()._read_remaining(pages)
+
+    async def _has_unchanged_claim(self) -> bool:
+        """Reads the newest claims until one is unchanged, and reports whether there is one. Raises KubeError."""
+        for start in range(0, len(self._newest), _READ_AT_ONCE):
+            cached = self._newest[start : start + _READ_AT_ONCE]
+            reads = (self._read(claim.namespace, key) for key, claim in cached)
+            stored = await asyncio.gather(*reads, return_exceptions=True)
+            for (_, claim), outcome in zip(cached, stored, strict=True):
+                if isinstance(outcome, BaseException):
+                    raise outcome
+                if outcome == claim:
+                    return True
+        return False
+
+    def _verify(self) -> None:
+        self._newest = []
+        self.is_verified = self._has_watch
+        self._verified()
+
+    async def _read(self, namespace: str, key: Key) -> Claim | None:
+        claim = await self._store.get(key, namespace)
+        # Once the watch covers a claim, a late response must not undo one of its events.
+        if self._may_be_stale(namespace, key):
+            self._update(namespace, key, claim)
+        return claim
+
+    def _may_be_stale(self, namespace: str, key: Key) -> bool:
+        is_listed = self._seen is None or _claim_key(namespace, key) in self._seen
+        return not (is_listed and self._has_watch)
+
+    def _claims(self) -> Iterator[tuple[Key, Claim]]:
+        return ((key, claim) for key in self.values for claim in self.of(key))
+
+    def _key_of(self, claim: Object) -> Key | None:
+        key = self._store.object_key(claim)
+        return key and _claim_key(own_namespace(claim), key)
+
+    def _update(self, namespace: str, key: Key, new: Claim | None) -> None:
+        if new == self.stored_in(namespace, key):
             return
         before = self.values.get(key)
-        claims = [*new, *(claim for claim in self.of(key) if claim.namespace != own_namespace(obj))]
+        claims = [claim for claim in self.of(key) if claim.namespace != namespace]
+        if new:
+            claims.append(new)
         if len(claims) > 1:
             self._several[key] = claims
         else:
@@ -77,7 +157,12 @@ class ClaimInformer(Informer[Claim]):
             self.values[key] = _main(claims)
         else:
             self.values.pop(key, None)
-        self._touch(key, before)
+        self._changed(key, before)
+
+
+def _claim_key(namespace: str, key: Key) -> Key:
+    """Returns a key that tells an object's claims apart by their namespace on the hub."""
+    return key if namespace == key.namespace else Key(f"{namespace}/{key.namespace}", key.name)
 
 
 def _main(claims: Iterable[Claim]) -> Claim:

@@ -11,6 +11,7 @@ from typing import Final
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
+from apis.meta.coalesced_reads import CoalescedReads
 from apis.meta.values import Object
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
 from quotaapi.kube.errors import KubeError, NotFound
@@ -21,7 +22,7 @@ from quotaapi.meter.claims.client import ClaimRefused, Outdated
 from quotaapi.meter.cluster.live_reads import Reading, discover, read
 from quotaapi.meter.controller.claim_moves import move
 from quotaapi.meter.controller.tick import Tick
-from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.cache import Inventory, PriceBasis
 from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.inventory.evaluator import PricedObject, version_of
 from quotaapi.meter.workloads.attribution import Attribution
@@ -72,13 +73,16 @@ class ClaimController:
             f"meter/{inventory.name}/backlog", self._charge_backlog, expected=(KubeError,), workers=2
         )
         self._reading = asyncio.Semaphore(_LIVE_READS)
+        # A lower price or a removed limit needs the same reads for every object.
+        self._live_basis = CoalescedReads(lambda _keys: inventory.read_basis())
+        self._live_limited = CoalescedReads(lambda _keys: self._context.read_limited())
         self._reservations: dict[Key, rule.Reservations] = {}
         self._retries: dict[Key, Backoff] = {}
         """The retry delay for each key that has been synced, but whose claim and object still disagree in the
         caches.
         """
         self.refused: dict[Key, str] = {}
-        self._tick = Tick(self._loop.add)
+        self._tick = Tick(lambda key: self._loop.add(key, bulk=key not in inventory.changes.urgent))
         inventory.changes.enqueue = self._tick.add
         inventory.enqueue_backlog = self._backlog_loop.add
 
@@ -104,13 +108,21 @@ class ClaimController:
         return 0 if has_progressed else FIRST_RETRY_SECONDS
 
     async def _charge(self, key: Key) -> None:
+        await self._refresh_claim(key)
+        if key not in self._inventory.backlog:
+            return
         with suppress(ClaimRefused):  # `_reconcile` retries and reports the refusal.
             if await self._counted_sync(key) == "conflict":
                 return
         self._inventory.end_backlog(key)
 
+    async def _refresh_claim(self, key: Key) -> None:
+        await self._inventory.claims.refresh(self._inventory.charged_in(key), key)
+
     async def _reconcile(self, key: Key) -> Again:
         inventory = self._inventory
+        if inventory.changes.has_event(key):
+            await self._refresh_claim(key)
         if key in inventory.backlog:
             return None
         differs = self._comparison.differs(key) or bool(inventory.misplaced_claims(key))
@@ -189,6 +201,9 @@ class ClaimController:
         objects. Otherwise, the object is read from the cluster.
         """
         inventory = self._inventory
+        if key in inventory.objects.values:
+            await inventory.can_price.wait()
+        basis = inventory.basis
         claim = inventory.claims.values.get(key)
         after = self._comparison.without_read(key, inventory.changes.take_event(key))
         if claim and after and after != claim.state:
@@ -206,6 +221,7 @@ class ClaimController:
         before = claim.state if claim else rule.NOTHING
         found = None if obj is None else await inventory.evaluator.current(obj, now_seconds)
         if found:
+            self._check_basis(basis)
             inventory.repriced(key, found)
         is_selected = inventory.is_selected(key)
         after = inventory.charges.settle(claim, found, over, self._context.limited, is_selected=is_selected)
@@ -269,11 +285,8 @@ class ClaimController:
         """
         inventory = self._inventory
         context = self._context
-        present = await context.read_meter(inventory.name), await context.read_shoot()
-        if present != (inventory.meter, inventory.shoot):
-            raise Outdated
-        if inventory.pods and await context.read_meter(PODS) != inventory.pods.meter:
-            raise Outdated
+        basis = await self._live_basis.read()
+        self._check_basis(basis)
         if not inventory.is_selected(key):
             labels = None if context.settings.shoot else await context.namespaces.read_labels(key.namespace)
             if not inventory.scope.selects(key.namespace, labels, has_claim=True):
@@ -281,5 +294,11 @@ class ClaimController:
         found = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)
         limited = context.limited
         if (found.price.dynamic & claim.state.charged.keys()) - limited:
-            limited = await context.read_limited()
+            limited = await self._live_limited.read()
+        self._check_basis(basis)
         return inventory.charges.settle(claim, found, over, limited, is_selected=True)
+
+    def _check_basis(self, basis: PriceBasis) -> None:
+        """Raises Outdated unless the inventory calculates its prices from this basis. An edit can come at any time."""
+        if basis != self._inventory.basis or not self._inventory.can_price.is_set():
+            raise Outdated

@@ -7,10 +7,14 @@ than a request for each.
 
 The ticks don't depend on the events, so every event has the same average delay. On average, a pod's start is
 recorded just as late as its end, so the two delays cancel out in the bill.
+
+Each replica goes through the namespaces in an order of its own, so the replicas share bulk work instead of repeating
+it. The keys of a namespace stay together, which lets the server write its ledger once for all of them.
 """
 
 import asyncio
 import random
+from collections import defaultdict
 from collections.abc import Callable
 from typing import Final, NoReturn
 
@@ -31,17 +35,19 @@ class Tick:
 
     def __init__(self, deliver: Callable[[Key], None]) -> None:
         self._deliver = deliver
-        self._keys: set[Key] = set()
+        self._keys: defaultdict[str, set[Key]] = defaultdict(set)
 
     def add(self, key: Key) -> None:
-        self._keys.add(key)
+        self._keys[key.namespace].add(key)
 
     async def run(self) -> NoReturn:
         while True:
             seconds = random.uniform(SHORTEST_SECONDS, LONGEST_SECONDS)  # noqa: S311 -- not a secret
             await asyncio.sleep(seconds - _SETTLE_SECONDS)
-            due = self._keys
-            self._keys = set()
+            due = list(self._keys.values())
+            self._keys.clear()
+            random.shuffle(due)
             await asyncio.sleep(_SETTLE_SECONDS)
-            for key in due:
-                self._deliver(key)
+            for keys in due:
+                for key in keys:
+                    self._deliver(key)

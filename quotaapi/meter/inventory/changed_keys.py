@@ -16,10 +16,14 @@ class Changes:
 
     `unconfirmed` has the unsettled keys whose claims may be wrong, with the monotonic time of their first change. The
     other unsettled keys only wait for a watch event or for the end of a reservation.
+
+    A new price makes every key unsettled for minutes. `urgent` leaves out such bulk work, so a review can afford to
+    go through it.
     """
 
     def __init__(self, reservation_seconds: float) -> None:
         self.enqueue: Callable[[Key], None] = lambda _key: None
+        self.urgent: set[Key] = set()
         self._reservation_seconds = reservation_seconds
         self._unsettled: defaultdict[str, set[Key]] = defaultdict(set)
         self.unconfirmed: dict[Key, float] = {}
@@ -27,10 +31,12 @@ class Changes:
         self._deleted: OrderedDict[str, float] = OrderedDict()
         """Maps the uid of each deleted object to the monotonic time at which it can be forgotten."""
 
-    def add(self, key: Key) -> None:
-        """Marks a key as unsettled, and tells the controller."""
+    def add(self, key: Key, *, bulk: bool = False) -> None:
+        """Marks a key as unsettled, and tells the controller. A `bulk` key isn't added to `unconfirmed`."""
         self._unsettled[key.namespace].add(key)
-        self.doubt(key)
+        if not bulk:
+            self.urgent.add(key)
+            self.doubt(key)
         self.enqueue(key)
 
     def doubt(self, key: Key) -> None:
@@ -44,6 +50,7 @@ class Changes:
     def settled(self, key: Key) -> None:
         """Records that the claim for this key matches its object."""
         self.confirm(key)
+        self.urgent.discard(key)
         self._event_uids.pop(key, None)
         self._unsettled[key.namespace].discard(key)
         if not self._unsettled[key.namespace]:
@@ -59,6 +66,9 @@ class Changes:
     def record_event(self, key: Key, uid: str) -> None:
         """Records that the watch has delivered an event for the object with this uid."""
         self._event_uids[key] = uid
+
+    def has_event(self, key: Key) -> bool:
+        return key in self._event_uids
 
     def take_event(self, key: Key) -> str:
         """Returns the uid of the object in this key's latest watch event, and then forgets the event.

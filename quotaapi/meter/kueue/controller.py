@@ -77,6 +77,7 @@ class WorkloadController:
         """Runs until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.informer.run())
+            await self.informer.synced.wait()
             await self._loop.run()
 
     async def suspend(self, pod: Object, metric: str) -> bool:

@@ -27,27 +27,46 @@ class Census(NamedTuple):
     uncontrolled: dict[str, int]
 
 
-async def count_objects(inventory: Inventory) -> Census:
-    """Counts the objects in an inventory.
+class ObjectCounter:
+    """Counts the objects in an inventory. It remembers the result for each namespace until that namespace changes."""
 
-    It works on a copy and regularly yields to other tasks, so that a large cluster doesn't delay admission
-    reviews.
-    """
-    count = 0
-    unpriced: dict[Key, str] = {}
-    selected: dict[str, bool] = {}
-    running: Counter[str] = Counter()
-    for number, (key, found) in enumerate(inventory.objects.values.copy().items(), 1):
-        if key.namespace not in selected:
-            selected[key.namespace] = inventory.is_selected(key)
-        if selected[key.namespace]:
-            count += 1
+    def __init__(self, inventory: Inventory) -> None:
+        self._inventory = inventory
+        self._by_namespace: dict[str, Census] = {}
+        self._counted = 0
+
+    async def count(self) -> Census:
+        """Returns the current counts. It regularly yields to other tasks, so that it doesn't delay reviews."""
+        changed = self._inventory.changed_namespaces
+        for namespace in list(changed):
+            changed.remove(namespace)
+            self._by_namespace.pop(namespace, None)
+            if (census := await self._count_in(namespace)).objects:
+                self._by_namespace[namespace] = census
+        count = 0
+        unpriced: dict[Key, str] = {}
+        running: Counter[str] = Counter()
+        for census in self._by_namespace.values():
+            count += census.objects
+            unpriced.update(census.unpriced)
+            running.update(census.uncontrolled)
+        return Census(count, unpriced, _uncontrolled(self._inventory, running))
+
+    async def _count_in(self, namespace: str) -> Census:
+        inventory = self._inventory
+        objects = {key: inventory.objects.values[key] for key in inventory.keys_by_namespace.get(namespace, ())}
+        if not objects or not inventory.is_selected(next(iter(objects))):
+            return Census(0, {}, {})
+        unpriced: dict[Key, str] = {}
+        running: Counter[str] = Counter()
+        for key, found in objects.items():
             running.update(inventory.pricer.uncontrolled(found.price, inventory.context.limited))
             if isinstance(why := found.amounts(inventory.context.limited), str):
                 unpriced[key] = why
-        if number % COUNTED_AT_ONCE == 0:
-            await asyncio.sleep(0)
-    return Census(count, unpriced, _uncontrolled(inventory, running))
+            self._counted += 1
+            if self._counted % COUNTED_AT_ONCE == 0:
+                await asyncio.sleep(0)
+        return Census(len(objects), unpriced, running)
 
 
 def _uncontrolled(inventory: Inventory, running: Counter[str]) -> dict[str, int]:

@@ -7,6 +7,9 @@ that disagree don't flood the server.
 A refused claim makes the Meter unready, but only concerns the quotas of its namespace. The server relies on the
 meter in all other namespaces, so the reason `NotCharged` is only reported if nothing else is wrong. An overdue
 backlog is reported in the same way.
+
+In a large cluster, a higher price takes minutes to reach all claims. Once that is overdue, it only keeps the Meter
+unready if a quota limits `cost`, because all other limits are enforced in the meantime.
 """
 
 import asyncio
@@ -17,6 +20,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.metering.meter import OBSERVE, PODS
 from apis.garden.v1beta1.metering.meter_status import (
     EARLIER_WRITES,
@@ -45,11 +49,11 @@ from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.status.cluster_status import ClusterStatus, Readiness
 from quotaapi.meter.status.delays import find_delays
 from quotaapi.meter.status.entry_size import uncounted_namespaces
-from quotaapi.meter.status.object_counts import count_objects
+from quotaapi.meter.status.object_counts import ObjectCounter
 
 ROUND_SECONDS: Final = 0.5
 QUIET_SECONDS: Final = 3.0
-"""The interval at which the objects are counted for the Meter's status. A change of readiness is reported sooner."""
+"""The interval at which the counts in the Meter's status are updated. A change of readiness is reported sooner."""
 
 TRUST_READY_SECONDS: Final = 15.0
 """How long a replica may be unready before it overwrites a stored `Ready` condition.
@@ -93,7 +97,7 @@ _WITHOUT_NODES: Final = (
 
 
 class Reporter:
-    """Writes this cluster's status entry for one generation of a Meter.
+    """Writes this cluster's status entry for a Meter.
 
     `refused` contains the objects whose claims the server refuses. `heard` contains the Meters whose
     heartbeats arrive. If the resource can't be metered at all, the runner sets `skipped` to the
@@ -109,11 +113,20 @@ class Reporter:
         self._heard = heard
         self._comparison = Comparison(inventory)
         self._settings = inventory.context.settings
+        self._counter = ObjectCounter(inventory)
+        self._backlog_since = math.inf
+        self.skipped: Readiness | None = None
+        self.start_over()
+
+    def start_over(self) -> None:
+        """Forgets that the Meter was in effect. Call it when the inventory has adopted another spec or action."""
+        inventory = self._inventory
+        self._started_at = time.monotonic()
+        self._last: Readiness | None = None
         self._generation = inventory.meter["metadata"]["generation"]
         weakened = _OBSERVING if inventory.action == OBSERVE else _WARNING
         self._ready = _CHARGED if inventory.action == inventory.meter["spec"]["action"] else weakened
         self._in_force_since = math.inf
-        self._backlog_since = math.inf
         self._webhook_fault = ""
         self._good_until = time.monotonic() + TRUST_READY_SECONDS
         self._uncharged: list[Key] | None = None
@@ -122,7 +135,6 @@ class Reporter:
         Objects that appear later don't delay it, because a busy cluster always has some that aren't charged
         yet.
         """
-        self.skipped: Readiness | None = None
 
     def set_in_force(self, generation: int | None, fault: str) -> None:
         """Records which generation of the Meter has an active webhook.
@@ -134,7 +146,6 @@ class Reporter:
         self._in_force_since = since if generation == self._generation else math.inf
 
     async def run(self) -> None:
-        last = None
         quiet_until = 0.0
         try:
             while True:
@@ -152,10 +163,12 @@ class Reporter:
                     self._good_until = instant
                 elif self._is_stored_as_ready() and instant < self._good_until:
                     continue
-                if readiness != last or instant >= quiet_until:
-                    last = readiness
+                if readiness != self._last or instant >= quiet_until:
+                    self._last = readiness
                     quiet_until = instant + QUIET_SECONDS
-                    self._write(await self._entry(readiness))
+                    entry = await self._entry(readiness)
+                    if self._last is readiness:  # Otherwise, the Meter has changed during the count.
+                        self._write(entry)
         finally:
             for gauge in (_READY, _OBJECTS, _PENDING):
                 gauge.remove_by_labels({"meter": self._inventory.name})
@@ -167,6 +180,15 @@ class Reporter:
         """Reports whether heartbeats should name the Meter. The server only accepts that once the entry exists."""
         is_watching = self.skipped.ready if self.skipped else not self._inventory.fault
         return is_watching and self._stored() is not None
+
+    def is_catching_up(self) -> bool:
+        """Reports whether this replica is busy with its first list, while another one seems to be working."""
+        inventory = self._inventory
+        stored = self._stored()
+        is_listing = not (
+            self.skipped or inventory.claims.error or inventory.objects.error or inventory.objects.synced.is_set()
+        )
+        return is_listing and stored is not None and not is_silent(stored)
 
     def delays(self) -> dict[str, int]:
         """Returns the namespaces in which the claims aren't following their objects (see `find_delays`)."""
@@ -202,9 +224,17 @@ class Reporter:
                 f"for up to {self._settings.reservation_seconds:g} s"
             )
             return Readiness(False, EARLIER_WRITES, why)
-        keys = inventory.changes.unsettled() if self._uncharged is None else self._uncharged
-        self._uncharged = list(filter(self._is_uncharged, keys))
-        return _CHARGING if self._uncharged else ready
+        return _CHARGING if inventory.has_old_prices or self._has_uncharged() else ready
+
+    def _has_uncharged(self) -> bool:
+        if self._uncharged is None:
+            self._uncharged = list(self._inventory.changes.unsettled())
+        is_overdue = time.monotonic() >= self._started_at + OVERDUE_SECONDS
+        quotas = self._inventory.context.quotas.values()
+        ignored = {COST} if is_overdue and not any(quota.limits_cost for quota in quotas) else set()
+        while self._uncharged and self._uncharged_metrics(self._uncharged[-1]) <= ignored:
+            self._uncharged.pop()
+        return bool(self._uncharged)
 
     def _readiness_in_effect(self, overdue: Set[str]) -> Readiness:
         """Returns what to report if nothing is wrong with the cluster as a whole."""
@@ -225,12 +255,14 @@ class Reporter:
             return frozenset()
         return names if time.monotonic() >= self._backlog_since + OVERDUE_SECONDS else frozenset()
 
-    def _is_uncharged(self, key: Key) -> bool:
+    def _uncharged_metrics(self, key: Key) -> set[str]:
         if key in self._refused or key in self._inventory.backlog:
-            return False  # Its namespace is reported as uncounted instead.
+            return set()  # Its namespace is reported as uncounted instead.
+        if key not in self._inventory.changes.unsettled_in(key.namespace):
+            return set()
         claim = self._inventory.claims.values.get(key)
         charged = claim.state.charged if claim else {}
-        return bool(rule.excess(self._comparison.cost(key), charged))
+        return set(rule.excess(self._comparison.cost(key), charged))
 
     def _is_stored_as_ready(self) -> bool:
         """Reports whether the stored entry says that this generation is in effect, apart from refused claims."""
@@ -274,12 +306,12 @@ class Reporter:
     async def _entry(self, readiness: Readiness) -> RawMeterEntry:
         condition = self._condition(readiness)
         uncounted = self._uncounted_namespaces(readiness)
-        count, unpriced, uncontrolled = await count_objects(self._inventory)
+        count, unpriced, uncontrolled = await self._counter.count()
         name = self._inventory.name
         _READY.labels(name).set(readiness.ready)
         _OBJECTS.labels(name, "priced").set(count - len(unpriced))
         _OBJECTS.labels(name, "unpriced").set(len(unpriced))
-        _PENDING.labels(name).set(sum(map(self._comparison.is_waiting, self._inventory.changes.unsettled())))
+        _PENDING.labels(name).set(sum(map(self._comparison.is_waiting, self._inventory.changes.urgent)))
         entry: RawMeterEntry = {
             "name": name,
             "uid": self._inventory.meter["metadata"]["uid"],

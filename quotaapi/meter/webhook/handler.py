@@ -209,9 +209,9 @@ class Webhook:
         claims = inventory.claims
         while True:
             behind = self._meter_with_backlog(key.namespace, amounts)
-            # A server that was unreachable may have come back with a restored etcd. If it has only moved, as
-            # in an upgrade, the informer needs enough time for two more attempts.
-            is_cut_off = claims.has_expired or (claims.synced.is_set() and claims.error is not None)
+            # The server may have come back with a restored etcd. If it has only moved, as in an upgrade, the
+            # informer needs enough time for two more attempts.
+            is_cut_off = claims.synced.is_set() and not claims.is_verified
             is_late = time.monotonic() > began + MAX_WAIT_SECONDS * (2 if is_cut_off else 1)
             if is_late or (not behind and inventory.knows_backlog(key)):
                 break

@@ -199,7 +199,7 @@ def _is_pending(shortage: Shortage, own: Inventory, own_key: Key, inventories: S
     namespaces = {own.charged_in(own_key): True}
     for inventory in inventories:
         comparison = Comparison(inventory)
-        for key in inventory.changes.unsettled():
+        for key in inventory.changes.urgent:
             if (inventory, key) == (own, own_key) or not comparison.is_waiting(key):
                 continue
             namespace = inventory.charged_in(key)

@@ -1,4 +1,4 @@
-"""An informer of a cluster whose etcd is restored, or that gives odd responses."""
+"""An informer of a cluster whose etcd is restored, whose lists take long, or that gives odd responses."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -6,11 +6,12 @@ from typing import Any
 from unittest.mock import AsyncMock
 
 from apis.meta.values import Object
-from quotaapi.kube.informer import Informer
+from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.informer import MAX_ABANDONED_LISTS, Informer
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
 from tests.helpers.background import run_during_test
-from tests.helpers.waiting import until
+from tests.helpers.waiting import idle, until
 
 
 class Restored:
@@ -43,7 +44,7 @@ async def test_a_watch_that_ends_early_is_followed_by_a_list() -> None:
     assert sorted(changes) == ["new", "new", "old"]
 
 
-async def test_an_expired_watch_is_remembered_until_the_next_list() -> None:
+async def test_after_an_expired_watch_the_values_are_stale_until_the_next_list() -> None:
     class Expiring(Restored):
         async def watch(self, *what: object, **how: object) -> AsyncGenerator[Object, None]:
             async for _ in super().watch(*what, **how):
@@ -54,12 +55,12 @@ async def test_an_expired_watch_is_remembered_until_the_next_list() -> None:
     while_pausing: list[bool] = []
 
     async def pause(_seconds: float) -> None:
-        while_pausing.append(informer.has_expired)
+        while_pausing.append(informer.is_watching)
 
     run_during_test(informer.run(pause))
 
     await until(lambda: Key("", "old") in informer.values)
-    assert (while_pausing, informer.has_expired) == ([True], False)
+    assert (while_pausing, informer.is_watching) == ([False], True)
 
 
 async def test_an_odd_response_is_reported_and_ends_nothing() -> None:
@@ -71,3 +72,87 @@ async def test_an_odd_response_is_reported_and_ends_nothing() -> None:
 
     await until(lambda: client.request.call_count > 1)
     assert informer.fault.startswith("cannot read /api/v1/nodes: ")
+
+
+def an_object(name: str, size: int) -> Object:
+    return {"metadata": {"name": name}, "size": size}
+
+
+class Scripted:
+    """An informer, and a cluster that only sends the pages and events that the test gives it."""
+
+    def __init__(self) -> None:
+        self._pages = asyncio.Queue[KubeResponse]()
+        self._events = asyncio.Queue[Object]()
+        self.lists = 0
+        client: Any = self
+        self.informer = Informer(client, "/api/v1/nodes", lambda obj: [obj["size"]])
+        run_during_test(self.informer.run(AsyncMock()))
+
+    @property
+    def sizes(self) -> dict[str, int]:
+        return {key.name: size for key, (size,) in self.informer.values.items()}
+
+    async def page(self, *, is_last: bool = False, **sizes: int) -> None:
+        metadata = {"resourceVersion": "1", "continue": "" if is_last else "more"}
+        items = [an_object(name, size) for name, size in sizes.items()]
+        self._pages.put_nowait(KubeResponse(200, {"items": items, "metadata": metadata}))
+        await idle()
+
+    async def event(self, kind: str, name: str = "", size: int = 0) -> None:
+        self._events.put_nowait({"type": kind, "object": an_object(name, size)})
+        await idle()
+
+    async def request(self, *_what: object, query: Object, **_how: object) -> KubeResponse:
+        self.lists += "continue" not in query
+        return await self._pages.get()
+
+    async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Object, None]:
+        while (event := await self._events.get())["type"] != "FAILURE":
+            yield event
+        raise KubeUnavailable("connection reset")
+
+
+async def test_events_arrive_during_a_list_and_no_page_undoes_them() -> None:
+    cluster = Scripted()
+    await cluster.page(first=1, changed=1, deleted=1, missed=1, is_last=True)
+    await cluster.event("ERROR")
+    await cluster.page(first=2)
+
+    await cluster.event("MODIFIED", "changed", 3)
+    await cluster.event("DELETED", "deleted")
+    await cluster.event("ADDED", "added", 3)
+    assert cluster.sizes == {"first": 2, "changed": 3, "missed": 1, "added": 3}
+    assert not cluster.informer.is_watching
+
+    await cluster.page(changed=2, deleted=2, is_last=True)
+    assert cluster.sizes == {"first": 2, "changed": 3, "added": 3}
+    assert cluster.informer.is_watching
+
+
+async def test_a_list_keeps_no_second_copy_of_an_unchanged_value() -> None:
+    cluster = Scripted()
+    await cluster.page(node=1, is_last=True)
+    (before,) = cluster.informer.values.values()
+    await cluster.event("ERROR")
+
+    await cluster.page(node=1, is_last=True)
+
+    assert cluster.informer.values[Key("", "node")] is before
+
+
+async def test_a_list_starts_over_if_its_watch_fails_but_not_forever() -> None:
+    cluster = Scripted()
+    await cluster.page(gone=1, is_last=True)
+    await cluster.event("ERROR")
+    before = cluster.lists
+
+    for _ in range(MAX_ABANDONED_LISTS + 1):
+        await cluster.page(first=1)
+        await cluster.event("FAILURE")
+        await cluster.page(second=1)
+    await cluster.page(third=1, is_last=True)
+
+    assert cluster.lists == before + MAX_ABANDONED_LISTS + 1
+    assert cluster.sizes.keys() == {"first", "second", "third"}
+    assert cluster.informer.fault

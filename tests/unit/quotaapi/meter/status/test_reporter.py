@@ -13,19 +13,24 @@ from apis.meta.encoding.codec import encode
 from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory.backlog import Backlog
+from quotaapi.meter.inventory.changed_keys import Changes
+from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.status import reporter
 from quotaapi.meter.status.cluster_status import within_size_limit
 from quotaapi.meter.status.heartbeats import Heartbeats
+from quotaapi.meter.status.object_counts import ObjectCounter
 from tests.helpers.background import run_during_test
 from tests.helpers.fakes.clock import Clock
 from tests.helpers.objects.builders import an_entry
 
 
 def an_inventory(action: str, backlog: list[Key]) -> Mock:
-    inventory = Mock(action=action, is_emergency=False, fault="", backlog=Backlog())
+    inventory = Mock(action=action, is_emergency=False, fault="", has_old_prices=False, backlog=Backlog())
+    inventory.changes.urgent = set()
     inventory.meter = {"metadata": {"generation": 1, "uid": "1"}, "spec": {"action": action}}
     inventory.changes.unsettled.return_value = backlog
     inventory.claims.values = {}
+    inventory.context.quotas = {}
     inventory.context.membership.entry.return_value = {"name": "pods"}
     inventory.context.namespaces.reported_name = lambda namespace: namespace
     inventory.context.labels.return_value = {}
@@ -53,7 +58,7 @@ async def test_a_long_backlog_is_confined_to_its_namespaces(
     entries = asyncio.Queue[Any]()
     monkeypatch.setattr(reporter, "time", Mock(monotonic=clock))
     monkeypatch.setattr(reporter, "ROUND_SECONDS", 0)
-    monkeypatch.setattr(reporter, "count_objects", AsyncMock(return_value=(1, {}, {})))
+    monkeypatch.setattr(ObjectCounter, "count", AsyncMock(return_value=(1, {}, {})))
     monkeypatch.setattr(reporter.Reporter, "_write", entries.put_nowait)
     backlog = [Key(f"team-{number}", "pod") for number in range(namespaces)]
     reporting = reporter.Reporter(an_inventory(action, backlog), {}, Mock(), ())
@@ -70,6 +75,33 @@ async def test_a_long_backlog_is_confined_to_its_namespaces(
     assert entry["conditions"][0]["reason"] == ("NotCharged" if is_confined else "Charging")
     if is_confined:
         assert entry["uncountedNamespaces"] == [{"name": key.namespace, "labels": {}} for key in sorted(backlog)]
+
+
+@pytest.mark.parametrize(
+    ("metric", "limits_cost", "seconds", "reason"),
+    [
+        ("cost", False, 100, "Charged"),
+        ("cost", False, 60, "Charging"),
+        ("cost", True, 100, "Charging"),
+        ("pods", False, 100, "Charging"),
+    ],
+)
+def test_a_long_repricing_only_keeps_a_meter_unready_if_a_limit_depends_on_it(
+    monkeypatch, metric, limits_cost, seconds, reason
+) -> None:
+    clock = Clock()
+    monkeypatch.setattr(reporter, "time", Mock(monotonic=clock))
+    monkeypatch.setattr(Comparison, "cost", lambda *_: {metric: 1})
+    inventory = an_inventory("Deny", [])
+    inventory.changes = Changes(45)
+    inventory.changes.add(Key("team", "pod"), bulk=True)
+    inventory.context.quotas = {"quota": Mock(limits_cost=limits_cost)}
+    reporting = reporter.Reporter(inventory, {}, Mock(), ())
+    reporting.set_in_force(1, "")
+
+    clock.now += seconds
+
+    assert reporting._readiness().reason == reason
 
 
 async def test_heartbeats_name_what_works_and_stop_if_the_cluster_is_unreachable(monkeypatch) -> None:

@@ -1,4 +1,4 @@
-"""Lets concurrent linearizable reads share one request to etcd.
+"""Lets concurrent linearizable reads share one request.
 
 A linearizable read must not be answered by a request that was sent before the read began. Readers that arrive
 while a request is in flight therefore wait, and the next request answers all of them. However many readers
@@ -27,7 +27,10 @@ class _SharedRequest(Generic[Answer]):
 
 
 class CoalescedReads(Generic[Answer]):
-    """Combines concurrent reads into shared calls to `send(keys)`, which must raise Unavailable if it fails."""
+    """Combines concurrent reads into shared calls to `send(keys)`, which must not return None.
+
+    If `send` raises Unavailable, all its readers get that error. After any other error, the next reader tries again.
+    """
 
     def __init__(self, send: Callable[[Collection[str]], Awaitable[Answer]]) -> None:
         self._send = send

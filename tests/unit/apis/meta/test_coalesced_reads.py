@@ -5,8 +5,8 @@ from collections.abc import Collection
 
 import pytest
 
+from apis.meta.coalesced_reads import CoalescedReads
 from apis.meta.storage.transaction import Unavailable
-from storage.coalesced_reads import CoalescedReads
 from tests.helpers.waiting import idle
 
 

@@ -1,0 +1,215 @@
+"""A relist or a new price doesn't delay a pod that is starting or ending.
+
+The whole meter runs in the test's process. Holding up its requests has the same effect as a very large cluster.
+"""
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import AsyncExitStack, aclosing
+from typing import Any, cast
+from uuid import uuid4
+
+import pytest
+
+from apis.meta.types.quantity import NANOS
+from apis.meta.values import Object
+from quotaapi.cli.meter.preflight import connect
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import KubeUnavailable
+from quotaapi.kube.keys import Key
+from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.kube.listing import FIRST_PAGE_OBJECTS
+from quotaapi.meter.controller import claim_sync
+from quotaapi.meter.inventory import endings
+from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.service import MeterService
+from quotaapi.meter.settings import MeterSettings
+from quotaapi.meter.webhook import handler, release_wait
+from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
+from tests.helpers.meter.metered_cluster import MeteredCluster
+from tests.helpers.objects.builders import a_meter, a_metered_cluster, a_pod
+from tests.helpers.server.process import ServerProcess
+from tests.helpers.waiting import until
+
+PODS = FIRST_PAGE_OBJECTS + 4
+"""The number of pods, which is also their limit. Their claims take two pages."""
+
+
+class Connection:
+    """Holds up the requests whose path and query match `holds`. While `is_cut`, an event breaks a watch of claims."""
+
+    def __init__(self, client: KubeClient) -> None:
+        self._client = client
+        self.server = client.server
+        self.holds: Callable[[str, Object], bool] = lambda _path, _query: False
+        self.held = 0
+        self.is_cut = False
+
+    async def request(self, method: str, path: str, *body: Any, **options: Any) -> KubeResponse:
+        query = options.get("query") or {}
+        self.held += self.holds(path, query)
+        await until(lambda: not self.holds(path, query))
+        return await self._client.request(method, path, *body, **options)
+
+    async def watch(self, path: str, **options: Any) -> AsyncGenerator[Object, None]:
+        async with aclosing(self._client.watch(path, **options)) as events:
+            async for event in events:
+                if self.is_cut and path.endswith("/quotaclaims"):
+                    raise KubeUnavailable("connection reset")
+                yield event
+
+
+class Replica:
+    """A meter, and a namespace whose quota is full."""
+
+    def __init__(self, metered: MeteredCluster, team: str, cluster: Connection, server: Connection) -> None:
+        self.metered = metered
+        self.team = team
+        self.cluster = cluster
+        self.server = server
+        self.service = MeterService(cast("KubeClient", cluster), cast("KubeClient", server), MeterSettings("east"))
+
+    @property
+    def pods(self) -> Inventory:
+        return self.service.inventories["pods"]
+
+    def repriced(self) -> int:
+        return sum(claim.state.charged.get("cost") == NANOS * 2 for claim in self.pods.claims.values.values())
+
+    async def set_price(self) -> None:
+        patch = {"spec": {"prices": [{"metric": "requests.cpu", "perHour": "2"}]}}
+        headers = {"Content-Type": "application/merge-patch+json"}
+        assert (await self.metered.api.request("PATCH", "meters/pods", patch, headers=headers)).status == 200
+
+    async def review(self, name: str) -> int:
+        """Asks the webhook about a new pod, and returns the status code."""
+        pod = a_pod(name, self.team)
+        pod["metadata"]["uid"] = str(uuid4())
+        request = {"uid": "1", "resource": {"version": "v1", "resource": "pods"}, "operation": "CREATE", "object": pod}
+        response = (await self.service.review({"request": request}))["response"]
+        return 201 if response["allowed"] else int(response["status"]["code"])
+
+    async def replace(self, name: str) -> int:
+        """Deletes a pod, and returns the status code for its replacement."""
+        await self.metered.delete_pod(name, self.team)
+        await until(lambda: Key(self.team, name) not in self.pods.objects.values)
+        return await self.review("replacement")
+
+    def cut_claims(self) -> None:
+        """Breaks the watch of claims at its next event, and holds up the list that follows."""
+        self.server.is_cut = True
+        self.server.holds = lambda path, _query: path.endswith("/quotaclaims")
+
+    async def list_first_page(self) -> None:
+        await until(lambda: self.server.held == 1)
+        self.server.is_cut = False
+        self.server.holds = lambda _path, query: "continue" in query
+        await until(lambda: self.server.held == 2)
+
+
+@pytest.fixture
+async def replica(
+    metered: MeteredCluster, fake: FakeKubeApiserver, server: ServerProcess, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[Replica]:
+    monkeypatch.setattr(claim_sync, "WORKERS", 2)
+    monkeypatch.setattr(release_wait, "RELEASE_SECONDS", 30)
+    monkeypatch.setattr(endings, "KEPT_SECONDS", 30)
+    monkeypatch.setattr(handler, "DEADLINE_SECONDS", 60)
+    team = await metered.namespace({"pods": str(PODS)})
+    for number in range(PODS):
+        await metered.create_pod(f"old-{number}", team)
+    await metered.api.have(a_meter(namespaceSelector={}), a_metered_cluster())
+    async with AsyncExitStack() as stack:
+        cluster = Connection(await connect(stack, fake.kubeconfig))
+        hub = Connection(await connect(stack, server.data_dir / "admin.kubeconfig"))
+        replica = Replica(metered, team, cluster, hub)
+        running = asyncio.ensure_future(replica.service.run())
+        await metered.until_used(team, {"pods": str(PODS)})
+        await until(lambda: not any(replica.pods.changes.unsettled()))
+        yield replica
+        running.cancel()
+        await asyncio.wait([running])
+
+
+async def test_a_release_does_not_wait_for_the_lists_after_an_edit(replica: Replica) -> None:
+    replica.cluster.holds = lambda path, _query: path in ("/api/v1/pods", "/api/v1/nodes")
+    await replica.set_price()
+    await until(lambda: replica.cluster.held)
+
+    assert await replica.replace("old-0") == 201
+
+
+async def test_a_release_overtakes_a_repricing(replica: Replica) -> None:
+    replica.cluster.holds = lambda path, _query: path.endswith(f"/{replica.team}/pods")
+    await replica.set_price()
+    await until(lambda: replica.cluster.held)
+    # The pods that are only waiting for their turn don't count toward a gap in the bill.
+    (in_progress,) = replica.pods.changes.unconfirmed
+    waiting = next(key for key in replica.pods.objects.values if key != in_progress)
+
+    assert await replica.replace(waiting.name) == 201
+    assert replica.cluster.held == 1
+
+
+async def test_a_repricing_ends_under_churn(replica: Replica, monkeypatch: pytest.MonkeyPatch) -> None:
+    forget = claim_sync.ClaimController._forget
+
+    def never_done(controller: claim_sync.ClaimController, key: Key) -> object:
+        return 0 if key.namespace == "churn" else forget(controller, key)
+
+    # These keys stand for pods that come and go faster than the workers can follow.
+    monkeypatch.setattr(claim_sync.ClaimController, "_forget", never_done)
+    for number in range(10):
+        replica.pods.changes.add(Key("churn", str(number)))
+
+    await replica.set_price()
+
+    await until(lambda: replica.repriced() == PODS)
+
+
+async def test_during_a_relist_a_pod_from_between_the_watches_can_be_replaced(replica: Replica) -> None:
+    replica.cut_claims()
+    await replica.metered.delete_pod("old-9", replica.team)
+    await replica.metered.until_used(replica.team, {"pods": str(PODS - 1)})
+    await replica.metered.create_pod("young", replica.team)
+    await replica.metered.until_used(replica.team, {"pods": str(PODS)})
+    await replica.list_first_page()
+    await until(lambda: not replica.pods.backlog)
+
+    assert await replica.replace("young") == 201
+    assert not replica.pods.claims.is_watching
+
+
+@pytest.mark.parametrize(("undone", "code"), [(3, 403), (PODS, 503)])
+async def test_a_full_quota_still_refuses_during_the_relist_after_a_restore(
+    replica: Replica, monkeypatch: pytest.MonkeyPatch, undone: int, code: int
+) -> None:
+    monkeypatch.setattr(handler, "MAX_WAIT_SECONDS", 0)
+    pods = replica.pods
+    pods.enqueue_backlog = lambda _namespace: None
+    pods.changes.enqueue = lambda _key: None
+    oldest_first = sorted(pods.claims.values.items(), key=lambda pair: int(pair[1].resource_version))
+    replica.cut_claims()
+    # A restore undoes the newest writes, without any events. Here, the last three of them created their claims.
+    for key, claim in oldest_first[-3:]:
+        await pods.store.release(key, claim)
+    for key, claim in oldest_first[-undone:-3]:
+        await pods.store.save(key, claim, claim.state, claim.attribution, namespace=replica.team, replaces=claim)
+
+    await replica.list_first_page()
+
+    assert await replica.review("one-too-many") == code
+
+
+async def test_a_new_replica_is_only_ready_once_it_has_listed_the_pods(replica: Replica) -> None:
+    await until(replica.metered.entry)
+    replica.cluster.holds = lambda path, _query: path == "/api/v1/pods"
+    new = Replica(replica.metered, replica.team, replica.cluster, replica.server).service
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(new.run())
+        await until(lambda: replica.cluster.held)
+        assert new.is_warming_up()
+
+        replica.cluster.holds = lambda _path, _query: False
+        await until(lambda: not new.is_warming_up())
+        running.cancel()
