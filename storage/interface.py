@@ -9,7 +9,7 @@ Writes use a separate interface, `apis.meta.storage.transactor.Transactor`, whic
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot, Unavailable
@@ -110,7 +110,8 @@ class ListOptions:
     If `resource_version` is None, the list is linearizable. If it is 0, any cached state is acceptable. For
     other versions, `match` says how to interpret them: "", "NotOlderThan" or "Exact". A `limit` of 0 means
     that there is no limit. If `predicate` only matches one value of a field, pass that as `required_field`. An index
-    with the field's name is then used, if there is one.
+    with the field's name is then used, if there is one. With a `required_field` or a `continue_token`, the predicate
+    may only look at labels and fields.
     """
 
     resource_version: int | None = None
@@ -304,6 +305,16 @@ class HistoryEvent:
     before: Record | None
 
 
+class HistoryMark(NamedTuple):
+    """A revision and the random ID of the etcd transaction that created it.
+
+    Two histories with the same mark are equal up to that revision. A mark names no key, so any client may see it.
+    """
+
+    revision: int
+    txn_id: str
+
+
 class Restores(Protocol):
     """The part of `storage.restore_detection.RestoreDetector` that the watch cache uses."""
 
@@ -323,6 +334,28 @@ class Backend(Protocol):
 
     async def read(self, keys: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
         """Reads `keys` linearizably, and returns the current revision and their values. Raises Unavailable."""
+        ...
+
+    async def read_past(self, keys: Collection[str], revision: int) -> Sequence[Record]:
+        """Returns the records that `keys` had at `revision`, without the keys that didn't exist.
+
+        Raises Expired if etcd no longer has that revision, or Unavailable.
+        """
+        ...
+
+    async def check_not_compacted(self, revision: int) -> None:
+        """Raises Expired if etcd no longer has `revision`. Can also raise Unavailable."""
+        ...
+
+    def history_mark(self) -> HistoryMark | None:
+        """Returns the mark of the newest write that was read for the watch cache, if there is one."""
+        ...
+
+    async def check_not_restored(self, mark: HistoryMark | None = None) -> None:
+        """Raises Expired if etcd's history lacks the watch cache's newest write, or `mark`.
+
+        The mark may come from any replica. Can also raise Unavailable.
+        """
         ...
 
     async def range(

@@ -15,19 +15,29 @@ a restore:
 
 In each case, the watch cache has to be reloaded. The checks for watches raise Expired, which makes the
 reflector reload it. The checks for reads and commits call `RestoreDetector.on_restore`.
+
+A client can also bring the old history with it, in the continue token of a list. So a token has a `HistoryMark`, and
+the list expires if etcd has another Txn at the mark's revision.
 """
 
+import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, NamedTuple
 
 from cachetools import FIFOCache
 
-from storage.interface import Expired
+from storage.interface import Expired, HistoryMark
 
 RESTORED: Final = "etcd's history has changed: it was restored"
 
 _MAX_KEYS: Final = 20_000
 """The maximum number of keys whose last write is remembered. Each takes about 450 bytes."""
+
+_MAX_REVISIONS: Final = 5_000
+"""The number of revisions whose Txn is remembered. Marks of other revisions are looked up in etcd's history."""
+
+_TXN_ID_BYTES: Final = 16
+"""The length of the Txn's ID, which is the last part of a write ID."""
 
 
 class SeenWrite(NamedTuple):
@@ -44,6 +54,10 @@ ReadWriteId = Callable[[str, int], Awaitable[bytes]]
 The result is empty if the key or the revision doesn't exist. Raises Expired if the revision has been
 compacted.
 """
+
+
+def _mark(revision: int, write_id: bytes) -> HistoryMark:
+    return HistoryMark(revision, write_id[-_TXN_ID_BYTES:].decode())
 
 
 def check_cluster(seen: str, answering: str) -> None:
@@ -65,6 +79,9 @@ class RestoreDetector:
         self.on_restore: Callable[[], None] = lambda: None
         self._writes: FIFOCache[str, SeenWrite] = FIFOCache(_MAX_KEYS)
         self._last_cached: SeenWrite | None = None
+        self._write_ids: FIFOCache[int, bytes] = FIFOCache(_MAX_REVISIONS)
+        """The ID of one write in each recent revision of the cache's history."""
+        self._reading_history = asyncio.Lock()
 
     def learn(self, write: SeenWrite, *, is_cached: bool = False) -> None:
         """Remembers a write that this process has read or made. Set `is_cached` if it goes into the watch cache."""
@@ -72,10 +89,12 @@ class RestoreDetector:
             self._writes[write.key] = write
         if is_cached and (self._last_cached is None or write.revision > self._last_cached.revision):
             self._last_cached = write
+            self._write_ids[write.revision] = write.write_id
 
-    def begin_load(self) -> None:
-        """Forgets the last write that the cache received, because the cache is about to be loaded from scratch."""
+    def forget_cached(self) -> None:
+        """Forgets the writes that the cache has received, for example because it is about to be loaded again."""
         self._last_cached = None
+        self._write_ids = FIFOCache(_MAX_REVISIONS)
 
     def newest_write(self, guards: Mapping[str, int]) -> SeenWrite | None:
         """Returns the newest known write to any of the keys in `guards`, or None if none is known.
@@ -118,11 +137,11 @@ class RestoreDetector:
         Raises Expired or Unavailable.
         """
         if self._last_cached is not None and self._last_cached.revision > after_revision:
-            self._last_cached = None  # the watch starts earlier and will deliver the last write again
+            self.forget_cached()  # the watch starts earlier and will deliver the last write again
         try:
             await self.check_history(read)
         except Expired:
-            self._last_cached = None
+            self.forget_cached()
             raise
 
     async def check_history(self, read: ReadWriteId) -> None:
@@ -139,6 +158,25 @@ class RestoreDetector:
             return  # compacted; the watch itself detects whether its start revision is too old
         if write_id != write.write_id:
             raise Expired(f"revision {write.revision} has other contents: etcd was restored")
+
+    def mark(self) -> HistoryMark | None:
+        """Returns the mark of the last write that the cache received, if there is one."""
+        write = self._last_cached
+        return _mark(write.revision, write.write_id) if write else None
+
+    async def check_mark(self, mark: HistoryMark, read: Callable[[int], Awaitable[bytes]]) -> None:
+        """Raises Expired unless `mark` belongs to the cache's history. Can also raise Unavailable.
+
+        `read` is like `ReadWriteId`, but returns the ID of any write in a revision.
+        """
+        known = self._write_ids
+        if mark.revision not in known:
+            # One at a time, because etcd also sends many of the later revisions.
+            async with self._reading_history:
+                if mark.revision not in known and (write_id := await read(mark.revision)):
+                    known[mark.revision] = write_id
+        if _mark(mark.revision, known.get(mark.revision, b"")) != mark:
+            raise Expired(RESTORED)
 
     def _report(self, is_restored: bool) -> bool:
         if is_restored:

@@ -2,7 +2,9 @@
 
 A token is the JSON `{"v": 1, "rv": version, "start": rest}` in unpadded, URL-safe base64. `rv` is the
 resourceVersion that all pages share. `start` is the last key of the previous page, with the list's prefix
-removed. A token isn't secret and grants no access. Whatever `start` contains, the server reads only keys
+removed. Lists of stored objects add `mark` and `remaining` (see `Continuation`).
+
+A token isn't secret and grants no access. Whatever `start` contains, the server reads only keys
 under the request's own prefix.
 """
 
@@ -13,7 +15,7 @@ from dataclasses import dataclass
 
 from apis.meta.encoding.codec import DecodeError, decode_json, encode
 from apis.meta.storage.record import Record
-from storage.interface import BadContinueToken
+from storage.interface import BadContinueToken, HistoryMark
 
 FORMAT = 1
 LONGEST = 2048
@@ -24,17 +26,25 @@ LONGEST = 2048
 class Continuation:
     """The point at which a paginated list continues.
 
-    The next page starts after the key `start_after`, and is read at the resourceVersion `version`.
+    The next page starts after the key `start_after`, and is read at the resourceVersion `version`. `mark`
+    identifies the history that the first page came from, because a restored etcd issues the same versions again.
+    `remaining` is the number of objects on the later pages, or 0 if it is unknown.
     """
 
     version: int
     start_after: str
+    mark: HistoryMark | None = None
+    remaining: int = 0
 
 
 def write_token(prefix: str, continuation: Continuation) -> str:
     start = continuation.start_after.removeprefix(prefix)
-    token = encode({"v": FORMAT, "rv": continuation.version, "start": start})
-    return urlsafe_b64encode(token).rstrip(b"=").decode()
+    fields: dict[str, object] = {"v": FORMAT, "rv": continuation.version, "start": start}
+    if continuation.mark:
+        fields["mark"] = list(continuation.mark)
+    if continuation.remaining:
+        fields["remaining"] = continuation.remaining
+    return urlsafe_b64encode(encode(fields)).rstrip(b"=").decode()
 
 
 def token_after(prefix: str, version: int, records: Sequence[Record]) -> str:
@@ -52,14 +62,26 @@ def read_token(prefix: str, token: str) -> Continuation:
     except (UnicodeEncodeError, binascii.Error, DecodeError) as error:
         raise BadContinueToken("continue key is not valid") from error
     match fields:
-        case {"v": int(form), "rv": int(version), "start": str(start)} if (
-            form == FORMAT and version > 0 and start and len(fields) == len(("v", "rv", "start"))
-        ):
-            # JSON's true also matches int. After int(), it encodes differently, so the check below rejects
-            # it.
-            continuation = Continuation(int(version), prefix + start)
+        case {"v": int(form), "rv": int(version), "start": str(start)} if form == FORMAT and version > 0 and start:
+            # The check below rejects anything that is dropped or converted here, such as JSON's true, which
+            # also matches int.
+            continuation = Continuation(int(version), prefix + start, _mark_of(fields), _remaining_of(fields))
         case _:
             raise BadContinueToken("continue key is not valid")
     if write_token(prefix, continuation) != token:
         raise BadContinueToken("continue key is not valid")
     return continuation
+
+
+def _mark_of(fields: object) -> HistoryMark | None:
+    match fields:
+        case {"mark": [int(revision), str(txn_id)]} if revision > 1:
+            return HistoryMark(int(revision), txn_id)
+    return None
+
+
+def _remaining_of(fields: object) -> int:
+    match fields:
+        case {"remaining": int(remaining)} if remaining > 0:
+            return int(remaining)
+    return 0

@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from apis.meta.storage.record import POSITIONS, Record
 from storage.cache.continuation import Continuation, token_after
 from storage.cache.lists import CachedLists, EtcdLists
+from storage.cache.past_lists import PastLists
 from storage.cache.replay import Replay
 from storage.cache.watch_cache import WatchCache
 from storage.interface import Event, Expired, ListOptions, Page
@@ -25,13 +26,16 @@ class ExactLists:
         self,
         cache: WatchCache,
         replay: Replay,
+        *,
         cached_lists: CachedLists,
+        past_lists: PastLists,
         etcd_lists: EtcdLists,
         synced: Callable[[], bool],
     ) -> None:
         self._cache = cache
         self._replay = replay
         self._cached_lists = cached_lists
+        self._past_lists = past_lists
         self._etcd_lists = etcd_lists
         self._synced = synced
 
@@ -51,12 +55,17 @@ class ExactLists:
         if not undone:
             token = token_after(prefix, version, page.records) if page.continue_token else ""
             return Page(page.records, version, token, page.remaining)
-        page = await self._at_revision(prefix, ListOptions(), at.start_after, revision)
+        unlimited = ListOptions(predicate=options.predicate, required_field=options.required_field)
+        page = await self._at_revision(prefix, unlimited, at.start_after, revision)
         undone = {key: record for key, record in undone.items() if key > at.start_after}
         return await self._etcd_lists.select(prefix, options, undo(page.records, undone), version)
 
     async def _at_revision(self, prefix: str, options: ListOptions, start_after: str, revision: int) -> Page:
-        if self._synced() and self._cache.revision == revision:
+        if start_after or self._cache.has_index(prefix, options.required_field):
+            page = await self._past_lists.page(prefix, options, start_after, revision)
+            if page is not None:
+                return page
+        elif self._synced() and self._cache.revision == revision:
             return await self._cached_lists.page(prefix, options, start_after)
         return await self._etcd_lists.page(prefix, options, start_after, revision)
 

@@ -8,6 +8,9 @@
 The 100 ms limit matters when etcd is shared with other tenants. Their writes advance etcd's revision, but the
 cache only receives events for its own keys, so it may not reach that revision for a long time. The read then
 goes to etcd instead.
+
+A list that can use an index waits longer, because etcd would have to send it every object in the range. That would
+make a busy replica fall even further behind. It waits about as long as that read would take, and at most 3 s.
 """
 
 from dataclasses import dataclass
@@ -33,6 +36,9 @@ class ReadTimeouts:
 
 READ_TIMEOUTS = ReadTimeouts()
 
+SECONDS_PER_OBJECT = 0.0003
+"""Roughly how long it takes to read an object from etcd and test it against a selector."""
+
 
 class Freshness:
     def __init__(self, backend: Backend, cache: WatchCache, reflector: Reflector, timeouts: ReadTimeouts) -> None:
@@ -41,11 +47,11 @@ class Freshness:
         self._reflector = reflector
         self._timeouts = timeouts
 
-    async def revision_to_read(self, resource_version: int | None) -> int | None:
+    async def revision_to_read(self, resource_version: int | None, objects: int = 0) -> int | None:
         """Decides whether a read is served from the cache or from etcd.
 
         Returns None if the cache can serve it. Otherwise returns the revision to read from etcd, where 0
-        means the newest. Raises TooLargeResourceVersion or Unavailable.
+        means the newest. For `objects`, see `catch_up`. Raises TooLargeResourceVersion or Unavailable.
         """
         if not self._reflector.synced:
             return 0
@@ -61,14 +67,22 @@ class Freshness:
             if await self._backend.current_revision() < revision:
                 await self.wait_for_future(resource_version)
                 return None
-        if await self._reflector.wait_for_revision(revision, self._timeouts.catch_up_seconds):
+        if await self.catch_up(revision, objects):
             return None
         return revision if resource_version is None else 0
+
+    async def catch_up(self, revision: int, objects: int = 0) -> bool:
+        """Briefly waits for the cache to reach `revision`, and returns whether it has.
+
+        `objects` is the number of objects that would otherwise have to be read from etcd.
+        """
+        reading_seconds = min(objects * SECONDS_PER_OBJECT, self._timeouts.future_seconds)
+        return await self._reflector.wait_for_revision(revision, max(self._timeouts.catch_up_seconds, reading_seconds))
 
     async def current_revision(self) -> int:
         """Returns etcd's current revision, after briefly waiting for the cache to catch up. Raises Unavailable."""
         revision = await self._backend.current_revision()
-        await self._reflector.wait_for_revision(revision, self._timeouts.catch_up_seconds)
+        await self.catch_up(revision)
         return revision
 
     async def wait_until_synced(self) -> bool:

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import islice
 from weakref import WeakValueDictionary
 
 from apis.meta import metrics
@@ -9,7 +10,7 @@ from apis.meta.storage.keys import group_resource_of, resource_prefix_of
 from apis.meta.storage.record import Record
 from storage.cache.continuation import token_after
 from storage.cache.watch_cache import WatchCache
-from storage.interface import Backend, Extract, Facts, ListOptions, Page
+from storage.interface import Backend, Extract, Facts, ListOptions, Page, Predicate
 from storage.paging import FIRST_PAGE_KEYS, next_page_keys
 from storage.versioner import list_version
 
@@ -67,10 +68,7 @@ class CachedLists:
         """The latest complete, unfiltered list for each prefix. It is kept for as long as a request is using it."""
 
     async def page(self, prefix: str, options: ListOptions, start_after: str) -> Page:
-        """Returns a page of a list at the cache's current version.
-
-        The selector is evaluated on a copy of the entries, because the cache may change in the meantime.
-        """
+        """Returns a page of a list at the cache's current version."""
         version = self._cache.version
         if not (options.limit or options.predicate or start_after):
             page = self._whole.get(prefix)
@@ -78,27 +76,32 @@ class CachedLists:
                 records = [entry.record for entry in self._cache.entries(prefix)]
                 page = Page(records, version)
                 self._whole[prefix] = page
-            return _count_cached_list(prefix, page, len(page.records))
+            return count_cached_list(prefix, page, len(page.records))
         entries = self._cache.entries(prefix, start_after, options.required_field)
         limit = options.limit
         predicate = options.predicate
-        total = len(entries)
         if predicate is None:
-            records = [entry.record for entry in entries[: limit or None]]
+            total = self._cache.count(prefix, start_after)
+            records = [entry.record for entry in islice(entries, min(limit or total, total))]
             remaining = total - len(records)
             token = token_after(prefix, version, records) if remaining else ""
             page = Page(records, version, token, remaining or None)
-            return _count_cached_list(prefix, page, len(records))
+            return count_cached_list(prefix, page, len(records))
         records = []
-        for index, entry in enumerate(entries, 1):
+        examined = 0
+        while entry := next(entries, None):
+            examined += 1
             if predicate(entry.facts):
                 records.append(entry.record)
                 if len(records) == limit:
-                    token = token_after(prefix, version, records) if index < total else ""
-                    return _count_cached_list(prefix, Page(records, version, token), index)
-            if index % YIELD_OBJECTS == 0:
+                    break
+            if examined == YIELD_OBJECTS:
+                # From here on, other tasks may change the cache.
+                entries = iter(list(entries))
+            if examined % YIELD_OBJECTS == 0:
                 await asyncio.sleep(0)
-        return _count_cached_list(prefix, Page(records, version), total)
+        token = token_after(prefix, version, records) if next(entries, None) else ""
+        return count_cached_list(prefix, Page(records, version, token), examined)
 
 
 class EtcdLists:
@@ -138,6 +141,22 @@ class EtcdLists:
                 return _count_etcd_list(prefix, Page(found, version), fetched, evaluated)
             start_after = page.records[-1].key
             page_keys = next_page_keys(page.records, PAGE_KEYS)
+
+    async def matching(self, keys: Sequence[str], predicate: Predicate | None, revision: int) -> list[Record]:
+        """Reads `keys` of one resource at `revision`, and returns the records that existed and match `predicate`.
+
+        Raises Expired or Unavailable.
+        """
+        found: list[Record] = []
+        page_keys = FIRST_PAGE_KEYS
+        unread = iter(keys)
+        while batch := list(islice(unread, page_keys)):
+            async with self._ranges:
+                records = await self._backend.read_past(batch, revision)
+            _STORAGE_LIST_FETCHED.labels(*group_resource_of(batch[0])).inc(len(records))
+            await self._select(found, records, ListOptions(predicate=predicate))
+            page_keys = next_page_keys(records, PAGE_KEYS) if records else PAGE_KEYS
+        return found
 
     async def select(self, prefix: str, options: ListOptions, records: Sequence[Record], version: int) -> Page:
         """Applies the selector and limit to `records`, and returns the first page.
@@ -181,10 +200,10 @@ class EtcdLists:
         return extract(record.key, record.object()) if extract is not None else Facts()
 
 
-def _count_cached_list(prefix: str, page: Page, fetched: int) -> Page:
+def count_cached_list(prefix: str, page: Page, fetched: int) -> Page:
     """Records the metrics for a page that was served from the watch cache, and returns the page.
 
-    The `index` label is always empty, because lists don't use indexes.
+    The `index` label is always empty. It only exists because kube-apiserver has it.
     """
     labels = group_resource_of(prefix)
     _CACHE_LISTS.labels(*labels, "").inc()

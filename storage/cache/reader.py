@@ -10,11 +10,12 @@ from contextlib import asynccontextmanager
 
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
-from storage.cache.continuation import Continuation, read_token
+from storage.cache.continuation import Continuation, read_token, write_token
 from storage.cache.exact_lists import ExactLists
 from storage.cache.fanout import Fanout
 from storage.cache.freshness import READ_TIMEOUTS, Freshness, ReadTimeouts, check_reached
 from storage.cache.lists import CachedLists, EtcdLists
+from storage.cache.past_lists import PastLists
 from storage.cache.reflector import Reflector
 from storage.cache.replay import Replay
 from storage.cache.subscription import CacheSubscription
@@ -26,6 +27,7 @@ from storage.interface import (
     Extract,
     FieldValue,
     HiddenIndex,
+    HistoryMark,
     ListOptions,
     Page,
     Predicate,
@@ -56,7 +58,14 @@ class CacheReader:
         self._freshness = Freshness(backend, cache, reflector, timeouts)
         self._cached_lists = CachedLists(cache)
         self._etcd_lists = EtcdLists(backend, cache, extracts)
-        self._exact_lists = ExactLists(cache, replay, self._cached_lists, self._etcd_lists, lambda: reflector.synced)
+        self._exact_lists = ExactLists(
+            cache,
+            replay,
+            cached_lists=self._cached_lists,
+            past_lists=PastLists(backend, cache, reflector, replay, self._etcd_lists),
+            etcd_lists=self._etcd_lists,
+            synced=lambda: reflector.synced and not reflector.is_reloading,
+        )
 
     @property
     def synced(self) -> bool:
@@ -70,7 +79,7 @@ class CacheReader:
         entries = self._cache.entries(prefix)
         if predicate is not None:
             return [entry.record for entry in entries if predicate(entry.facts)]
-        return [entry.record for entry in entries] if entries else []
+        return [entry.record for entry in entries]
 
     def uncached_version(self, folder: str) -> object:
         return self._cache.uncached_version(folder)
@@ -102,29 +111,50 @@ class CacheReader:
             return await self._list_next_page(prefix, options)
         version = options.resource_version
         if version and _is_exact(options):
-            try:
-                return await self._exact_lists.page(prefix, options, Continuation(version, ""))
-            except TooLargeResourceVersion as error:
-                raise TooLargeResourceVersion(version, error.current) from error
-            except Expired as error:
-                raise Expired("The resourceVersion for the provided list is too old.") from error
-        revision = await self._freshness.revision_to_read(version)
-        if revision is None:
-            return await self._cached_lists.page(prefix, options, "")
-        page = await self._etcd_lists.page(prefix, options, "", revision)
-        check_reached(version, revision_of(page.resource_version))
-        return page
+            return await self._list_exactly(prefix, options, version)
+        revision = await self._freshness.revision_to_read(version, self._objects_without_index(prefix, options))
+        mark = self._backend.history_mark()
+        # During a reload, the mark may belong to another history than the cache's contents.
+        if revision is None and not (options.limit and self._reflector.is_reloading):
+            page = await self._cached_lists.page(prefix, options, "")
+        else:
+            page = await self._etcd_lists.page(prefix, options, "", revision or 0)
+            check_reached(version, revision_of(page.resource_version))
+        return _with_full_token(prefix, page, mark)
+
+    def _objects_without_index(self, prefix: str, options: ListOptions) -> int:
+        """Returns how many objects a list would have to examine without its index, or 0 if it has no index."""
+        return self._cache.count(prefix) if self._cache.has_index(prefix, options.required_field) else 0
+
+    async def _list_exactly(self, prefix: str, options: ListOptions, version: int) -> Page:
+        if objects := self._objects_without_index(prefix, options):
+            await self._freshness.catch_up(revision_of(version), objects)
+        mark = self._backend.history_mark()
+        try:
+            page = await self._exact_lists.page(prefix, options, Continuation(version, ""))
+        except TooLargeResourceVersion as error:
+            raise TooLargeResourceVersion(version, error.current) from error
+        except Expired as error:
+            raise Expired("The resourceVersion for the provided list is too old.") from error
+        return _with_full_token(prefix, page, mark)
 
     async def _list_next_page(self, prefix: str, options: ListOptions) -> Page:
         continuation = read_token(prefix, options.continue_token)
+        if objects := self._objects_without_index(prefix, options):
+            await self._freshness.catch_up(revision_of(continuation.version), objects)
         try:
-            return await self._exact_lists.page(prefix, options, continuation)
+            page = await self._exact_lists.page(prefix, options, continuation)
+            if continuation.mark:
+                await self._backend.check_not_restored(continuation.mark)
         except (Expired, TooLargeResourceVersion) as error:
             # If the version is too large, the token predates a restore of etcd.
             raise Expired(
                 "The provided continue parameter is too old to display a consistent list result. "
                 "You can start a new list without the continue parameter."
             ) from error
+        if page.continue_token and options.predicate is None and continuation.remaining > len(page.records):
+            page.remaining = continuation.remaining - len(page.records)
+        return _with_full_token(prefix, page, continuation.mark)
 
     @asynccontextmanager
     async def watch(
@@ -176,6 +206,14 @@ class CacheReader:
     def _check_synced(self) -> None:
         if not self.synced:
             raise Unavailable(self._reflector.fault or "the watch cache is not being updated")
+
+
+def _with_full_token(prefix: str, page: Page, mark: HistoryMark | None) -> Page:
+    """Adds `mark` and the number of remaining objects to the page's continue token, if it has one."""
+    if not page.continue_token:
+        return page
+    continuation = Continuation(page.resource_version, page.records[-1].key, mark, page.remaining or 0)
+    return Page(page.records, page.resource_version, write_token(prefix, continuation), page.remaining)
 
 
 def _is_exact(options: ListOptions) -> bool:

@@ -112,13 +112,17 @@ class Reflector:
     def synced(self) -> bool:
         return self.state is ReflectorState.READY
 
+    @property
+    def is_reloading(self) -> bool:
+        """Whether the cache's contents are about to be replaced. They may be from before a restore of etcd."""
+        return self.loads > 0 and self._must_load
+
     def has_reloaded(self, seconds: float) -> bool:
         """Returns whether the cache is being reloaded, or was reloaded in the last `seconds`.
 
         This happens after a restore of etcd, for example. The initial load doesn't count.
         """
-        is_reloading = self.loads > 0 and self._must_load
-        return is_reloading or asyncio.get_running_loop().time() < self._reloaded_at + seconds
+        return self.is_reloading or asyncio.get_running_loop().time() < self._reloaded_at + seconds
 
     async def run(self) -> None:
         """Loads the cache and follows etcd's events until cancelled."""

@@ -4,15 +4,15 @@ Entries are replaced rather than modified, so a copied list of entries stays val
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import islice
 
-from sortedcontainers import SortedDict
+from sortedcontainers import SortedDict, SortedList
 
 from apis.meta.storage.footprint import footprint
 from apis.meta.storage.record import Record
 from apis.meta.values import valueclass
-from storage.interface import Extract, Facts
+from storage.interface import Extract, Facts, FieldValue
 
 
 @valueclass
@@ -32,7 +32,9 @@ class ResourceStore:
         self.footprints = defaultdict[str, Counter[str]](Counter)
         """The estimated bytes of memory, by `Facts.space` and then by the key prefix of the namespace."""
         # index name -> value -> keys
-        self._indexes: dict[str, dict[str, set[str]]] = {}
+        self._indexes: dict[str, dict[str, set[str] | SortedList[str]]] = {}
+        self._indexed_fields: set[str] = set()
+        """The indexes that are named after a selectable field. Lists page through them, so their keys are sorted."""
 
     def facts_of(self, record: Record) -> Facts:
         return self.extract(record.key, record.object())
@@ -70,20 +72,27 @@ class ResourceStore:
             self._index(key, entry.facts)
             self._count(entry, +1)
 
-    def under(self, prefix: str, start_after: str = "") -> list[CachedObject]:
-        """Returns the entries under `prefix` whose keys come after `start_after`. `prefix` must end with a slash."""
-        # "0" is the character after the slash, and NUL is the smallest character.
-        start = start_after + "\0" if start_after else prefix
-        keys = self.entries.irange(start, prefix[:-1] + "0", inclusive=(True, False))
-        return [self.entries[key] for key in keys]
+    def has_index(self, field: FieldValue | None) -> bool:
+        """Returns whether `keys` can use an index to find the objects that have `field`."""
+        return field is not None and field[0] in self._indexed_fields
 
-    def candidates(self, prefix: str, start_after: str, index: str, value: str) -> list[CachedObject]:
-        """Like `under` for the whole resource, but may leave out entries that don't have this value in an index."""
-        keys = self._indexes.get(index, {}).get(value, ())
-        # Sorting many keys for each page would take longer than reading all of them in order.
-        if index not in self._indexes or len(keys) > len(self.entries) // 4:
-            return self.under(prefix, start_after)
-        return [self.entries[key] for key in sorted(keys) if key > start_after]
+    def keys(self, prefix: str, start_after: str = "", required_field: FieldValue | None = None) -> Iterator[str]:
+        """Iterates over the keys under `prefix` that come after `start_after`. `prefix` must end with a slash.
+
+        If `required_field` has an index, objects with other values are left out. The iterator is only valid until the
+        store changes.
+        """
+        start, end = _bounds(prefix, start_after)
+        if required_field is None or not self.has_index(required_field):
+            return self.entries.irange(start, end, inclusive=(True, False))
+        name, value = required_field
+        keys = self._indexes[name].get(value)
+        return keys.irange(start, end, inclusive=(True, False)) if isinstance(keys, SortedList) else iter(())
+
+    def count(self, prefix: str, start_after: str = "") -> int:
+        """Returns the number of keys under `prefix` that come after `start_after`, in logarithmic time."""
+        start, end = _bounds(prefix, start_after)
+        return self.entries.bisect_left(end) - self.entries.bisect_left(start)
 
     def __len__(self) -> int:
         return len(self.entries)
@@ -115,8 +124,12 @@ class ResourceStore:
     def _index(self, key: str, facts: Facts) -> None:
         for index, values in facts.indexes.items():
             by_value = self._indexes.setdefault(index, {})
+            if index in facts.fields:
+                self._indexed_fields.add(index)
             for value in values:
-                by_value.setdefault(value, set()).add(key)
+                if value not in by_value:
+                    by_value[value] = SortedList() if index in facts.fields else set()
+                by_value[value].add(key)
 
     def _unindex(self, key: str, facts: Facts) -> None:
         for index, values in facts.indexes.items():
@@ -128,3 +141,9 @@ class ResourceStore:
                 keys.discard(key)
                 if not keys:
                     del by_value[value]
+
+
+def _bounds(prefix: str, start_after: str) -> tuple[str, str]:
+    """Returns the inclusive start and the exclusive end of a range of keys."""
+    # "0" is the character after the slash, and NUL is the smallest character.
+    return start_after + "\0" if start_after else prefix, prefix[:-1] + "0"

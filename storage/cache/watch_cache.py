@@ -15,12 +15,13 @@ resources that only another release of the server knows. They are cached because
 values, but are never sent to watches. Keys under `UNCACHED` aren't cached at all.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from operator import attrgetter
 
 from apis.meta.storage.keys import UNCACHED, group_resource_of, resource_prefix_of
 from apis.meta.storage.record import Record
+from storage.cache.departures import Departures
 from storage.cache.hidden_store import HiddenStore
 from storage.cache.resource_store import CachedObject, ResourceStore
 from storage.cache.window import Window
@@ -38,6 +39,9 @@ An ordinary write needs less than this, even if you include the events for its q
 """
 
 _MIN_WINDOW_BYTES = 1024 * 1024
+
+_DEPARTURES_PER_EVENT = 2
+"""The cache remembers `window` times this many departures. Each takes about 400 bytes."""
 
 _NO_FACTS = Facts()
 _BYTES_OF = attrgetter("bytes")
@@ -64,6 +68,7 @@ class WatchCache:
         self._uncached_versions: dict[str, object] = {}
         self._stores = {prefix: ResourceStore(of) for prefix, of in self._extracts.items()}
         self._windows = {prefix: Window(window, 0) for prefix in self._extracts}
+        self.departures = Departures(window * _DEPARTURES_PER_EVENT, 0)
 
     # --- updates -------------------------------------------------------------------------
 
@@ -80,6 +85,7 @@ class WatchCache:
         self._uncached_versions.clear()
         floor = list_version(revision)
         self._windows = {prefix: Window(self._window_size, floor) for prefix in self._extracts}
+        self.departures = Departures(self.departures.size, floor)
         self.revision = revision
 
     def new_snapshot(self) -> "SnapshotBuilder":
@@ -103,6 +109,7 @@ class WatchCache:
             event = self._apply_object(store, raw)
             if event is not None:
                 self._windows[prefix].append(event)
+                self.departures.observe(event)
                 events.append(event)
         self._shrink_windows()
         self.revision = revision
@@ -151,12 +158,14 @@ class WatchCache:
         entry = store.entries.get(key)
         return entry.record if entry is not None else None
 
+    def store(self, prefix: str) -> ResourceStore | None:
+        """Returns the store of the resource that `prefix` belongs to, or None for hidden keys. A load replaces it."""
+        return self._stores.get(resource_prefix_of(prefix))
+
     def entries(
         self, prefix: str, start_after: str = "", required_field: FieldValue | None = None
-    ) -> list[CachedObject]:
-        """Returns the objects under `prefix`, in key order.
-
-        The list is a copy, so later updates don't change it.
+    ) -> Iterator[CachedObject]:
+        """Iterates over the objects under `prefix`, in key order. The iterator is only valid until the cache changes.
 
         `prefix` normally selects a resource, or a resource in one namespace. For any other prefix, the result
         contains the hidden records under it, with empty `Facts`. Objects that don't have the `required_field` may be
@@ -164,11 +173,21 @@ class WatchCache:
         """
         store = self._stores.get(resource_prefix_of(prefix))
         if store is not None:
-            if required_field and prefix in self._stores:
-                return store.candidates(prefix, start_after, *required_field)
-            return store.under(prefix, start_after) if store.entries else []
+            return (store.entries[key] for key in store.keys(prefix, start_after, required_field))
         records = self._hidden.under(prefix)
-        return [CachedObject(record, _NO_FACTS) for record in records if record.key > start_after]
+        return (CachedObject(record, _NO_FACTS) for record in records if record.key > start_after)
+
+    def count(self, prefix: str, start_after: str = "") -> int:
+        """Returns the number of keys under `prefix` that come after `start_after`."""
+        store = self.store(prefix)
+        if store is None:
+            return sum(1 for _ in self.entries(prefix, start_after))
+        return store.count(prefix, start_after)
+
+    def has_index(self, prefix: str, field: FieldValue | None) -> bool:
+        """Returns whether an index finds the objects under `prefix` that have `field`."""
+        store = self.store(prefix)
+        return store is not None and store.has_index(field)
 
     def uncached_version(self, folder: str) -> object:
         return self._uncached_versions.setdefault(folder, object())

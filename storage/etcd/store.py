@@ -19,7 +19,7 @@ from storage.etcd.request_durations import timed
 from storage.etcd.space_alarm import SpaceAlarm
 from storage.etcd.store_id import STORE_ID_KEY, StoreIdCheck, store_id_of
 from storage.etcd.watch import EtcdWatch, RawRevision, decode_history_event
-from storage.interface import Expired, HistoryEvent, RawEvent, RawPage, TooLargeResourceVersion, WrongStore
+from storage.interface import Expired, HistoryEvent, HistoryMark, RawEvent, RawPage, TooLargeResourceVersion, WrongStore
 from storage.restore_detection import RestoreDetector, SeenWrite
 
 PROGRESS_KEY = INTERNAL + "progress"
@@ -46,7 +46,7 @@ class EtcdStore:
 
     Keys in arguments and results are relative to the prefix.
 
-    `read`, `range`, `current_revision`, `events` and `history` are documented in `storage.interface.Backend`.
+    The methods that implement `storage.interface.Backend` are documented there.
     """
 
     def __init__(
@@ -88,6 +88,13 @@ class EtcdStore:
 
     async def read(self, keys: Collection[str]) -> tuple[int, dict[str, Snapshot]]:
         return await self._read_at(keys, 0)
+
+    async def read_past(self, keys: Collection[str], revision: int) -> Sequence[Record]:
+        try:
+            _, found = await self._read_at(keys, revision)
+        except FutureRevision as error:
+            raise Expired(f"etcd is no longer at revision {revision}") from error
+        return [snapshot.record for snapshot in found.values() if snapshot.record is not None]
 
     async def _read_at(self, keys: Collection[str], revision: int) -> tuple[int, dict[str, Snapshot]]:
         wanted = list(keys)
@@ -166,7 +173,7 @@ class EtcdStore:
         total = -1
         at = revision
         if not prefix and not start_after:
-            self.restores.begin_load()
+            self.restores.forget_cached()
         result: list[Record] = []
         more = True
         while more and not (limit and len(result) >= limit):
@@ -227,11 +234,27 @@ class EtcdStore:
         return await self.read_id()
 
     async def check_not_compacted(self, revision: int) -> None:
-        """Checks that `revision` can still be read, and raises Expired if it can't. Can also raise Unavailable."""
         try:
             await self._get(PROGRESS_KEY, revision, keys_only=True)
         except FutureRevision as error:
             raise Expired(f"etcd is no longer at revision {revision}") from error
+
+    def history_mark(self) -> HistoryMark | None:
+        return self.restores.mark()
+
+    async def check_not_restored(self, mark: HistoryMark | None = None) -> None:
+        await self.restores.check_history(self._write_id_at)
+        if mark is not None:
+            await self.restores.check_mark(mark, self._write_id_in)
+
+    async def _write_id_in(self, revision: int) -> bytes:
+        """Returns the ID of a write in `revision`, or empty bytes if it has none. Raises Expired or Unavailable."""
+        if revision > await self.current_revision():
+            return b""
+        async with aclosing(self.raw_events(revision - 1)) as revisions:
+            first, events = await anext(revisions)
+        puts = [event["kv"] for event in events if event.get("type") != "DELETE"]
+        return records.write_id_of(wire.value_of(puts[0])) if puts and first == revision else b""
 
     async def compact(self, revision: int, *, wait_seconds: float | None = None) -> bool:
         """Deletes etcd's history before `revision`. Returns False if it had already been compacted.
@@ -347,7 +370,7 @@ class EtcdStore:
         return await self._write("/kv/put", self._put_request(key, body))
 
     def _put_request(self, key: str, body: bytes) -> wire.Message:
-        value = records.write_id(0, b"0" * 16) + records.rest(NO_HEADER, body)
+        value = records.write_id(0, secrets.token_hex(8).encode()) + records.rest(NO_HEADER, body)
         return {"key": wire.b64(self.full_key(key)).decode(), "value": wire.b64(value).decode()}
 
     async def _write(self, method: str, request: wire.Message) -> int:

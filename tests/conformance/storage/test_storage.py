@@ -330,3 +330,19 @@ async def test_concurrent_transactions_each_get_their_own_outcome(stack: Stack) 
     assert len(set(versions)) == 100
     stored = {record.key: record for record in await everything(stack)}
     assert stored == {key: record for out in outcomes for key, record in out.records.items()}
+
+
+async def test_past_values_are_read_by_key_until_they_are_compacted(stack: Stack) -> None:
+    first = await put(stack, "a")
+    await put(stack, "a", "y", revision=first.revision)
+    last = await put(stack, "b")
+
+    (record,) = await stack.backend.read_past(["a", "b"], first.revision)
+    assert (record.key, record.body) == ("a", body("x"))
+
+    await stack.compact(last.revision)
+    for missing in (first.revision, last.revision + 1000):
+        with pytest.raises(Expired):
+            await stack.backend.read_past(["a"], missing)
+        with pytest.raises(Expired):
+            await stack.backend.check_not_compacted(missing)

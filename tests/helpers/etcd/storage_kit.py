@@ -26,7 +26,7 @@ def facts(key: str, obj: Object) -> Facts:
     binding = obj.get("spec", {}).get("binding")
     return Facts(
         labels=metadata.get("labels", {}),
-        fields={"metadata.name": metadata["name"]},
+        fields={"metadata.name": metadata["name"], "binding": binding or ""},
         indexes={"binding": (binding,)} if binding else {},
     )
 

@@ -18,7 +18,15 @@ from apis.meta.storage.transaction import (
     TransactionConflict,
     Unavailable,
 )
-from storage.interface import Expired, HistoryEvent, RawEvent, RawPage, StorageError, TooLargeResourceVersion
+from storage.interface import (
+    Expired,
+    HistoryEvent,
+    HistoryMark,
+    RawEvent,
+    RawPage,
+    StorageError,
+    TooLargeResourceVersion,
+)
 from storage.restore_detection import RestoreDetector
 from storage.versioner import LAST_POSITION, list_version, version
 
@@ -35,10 +43,11 @@ class MemoryBackend:
         self.reads = 0
         self.ranges = 0
         self.counted_keys = 0
-        """The total number of keys in all range reads. It includes keys beyond the limit, because etcd counts
-        those too.
+        """The total number of keys in all reads of ranges and of past values. It includes keys beyond the limit,
+        because etcd counts those too.
         """
         self.replays = 0
+        self._txn_ids: dict[int, str] = {}
         self._history: list[tuple[int, list[RawEvent]]] = []
         self._values: dict[str, list[tuple[int, Record | None]]] = {}
         self._changed = asyncio.Condition()
@@ -83,6 +92,7 @@ class MemoryBackend:
     async def restore(self, revision: int) -> None:
         """Rolls the data back to `revision`, as if a snapshot had been restored."""
         self.revision = revision
+        self._txn_ids = {at: txn_id for at, txn_id in self._txn_ids.items() if at <= revision}
         self._history = [batch for batch in self._history if batch[0] <= revision]
         for key, values in self._values.items():
             self._values[key] = [value for value in values if value[0] <= revision]
@@ -94,6 +104,24 @@ class MemoryBackend:
         await self._request()
         self.reads += 1
         return self.revision, {key: self._snapshot(key) for key in keys}
+
+    async def read_past(self, keys: Collection[str], revision: int) -> Sequence[Record]:
+        await self.check_not_compacted(revision)
+        self.counted_keys += len(keys)
+        return [record for key in keys if key in self._values and (record := self._value(key, revision))]
+
+    async def check_not_compacted(self, revision: int) -> None:
+        await self._request()
+        if not self.compacted <= revision <= self.revision:
+            raise Expired(f"revision {revision} is gone")
+
+    def history_mark(self) -> HistoryMark | None:
+        return HistoryMark(*next(reversed(self._txn_ids.items()))) if self._txn_ids else None
+
+    async def check_not_restored(self, mark: HistoryMark | None = None) -> None:
+        await self._request()
+        if mark and self._txn_ids.get(mark.revision) != mark.txn_id:
+            raise Expired("etcd was restored")
 
     async def range(
         self, prefix: str, *, start_after: str = "", end_before: str = "", limit: int = 0, revision: int = 0
@@ -177,6 +205,7 @@ class MemoryBackend:
             return Committed(self.revision, {})
         self.revision += 1
         revision = self.revision
+        self._txn_ids[revision] = str(self.commits)
         events: list[RawEvent] = []
         records: dict[str, Record] = {}
         deleted: dict[str, int] = {}

@@ -5,10 +5,10 @@ from base64 import urlsafe_b64encode
 import pytest
 
 from storage.cache.continuation import Continuation, read_token, write_token
-from storage.interface import BadContinueToken
+from storage.interface import BadContinueToken, HistoryMark
 from tests.helpers.etcd.storage_kit import SHOOTS, shoot_key
 
-CONTINUATION = Continuation(17_999, shoot_key("x"))
+CONTINUATION = Continuation(17_999, shoot_key("x"), HistoryMark(17, "0123456789abcdef"), remaining=3)
 
 
 def _token(text: bytes) -> str:
@@ -40,6 +40,9 @@ def test_a_token_stays_below_the_prefix_of_the_request_that_carries_it() -> None
         _token(b'{"v":1,"rv":true,"start":"a"}'),
         _token(b'{"v":1,"rv":17999,"start":""}'),
         _token(b'{"v":1,"rv":17999,"start":"a","more":1}'),
+        _token(b'{"v":1,"rv":17999,"start":"a","mark":[-1,"x"]}'),
+        _token(b'{"v":1,"rv":17999,"start":"a","mark":"x"}'),
+        _token(b'{"v":1,"rv":17999,"start":"a","remaining":-1}'),
         _token(b'{"v":1,"rv":17999,"start":"a"}') + "=",
     ],
 )

@@ -50,7 +50,7 @@ async def test_the_first_load_reads_large_records_a_few_at_a_time() -> None:
     backend = await holding(60, 200_000)
 
     async with running(backend, backend.commit) as stack:
-        assert len(stack.cache.entries(SHOOTS)) == 60
+        assert stack.cache.count(SHOOTS) == 60
 
     assert backend.largest_page <= PAGE_BYTES
 
