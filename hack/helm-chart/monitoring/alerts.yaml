@@ -336,6 +336,17 @@ groups:
       severity: critical
     annotations:
       summary: No replica of the meter is ready. API requests covered by Meters with the action Deny are being refused.
+  - alert: QuotaapiMemoryNearLimit
+    # It also covers the servers, but is in this group because member clusters load no other. kube-state-metrics has the limits.
+    expr: |
+      max by (job, pod) (process_resident_memory_bytes{job=~"quotaapi|quotaapi-meter"})
+        / on (pod) group_left () max by (pod) (kube_pod_container_resource_limits{resource="memory", container=~"quotaapi|meter"})
+        > 0.9
+    for: 1m
+    labels:
+      severity: warning
+    annotations:
+      summary: Pod {{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit. Raise the limit before all replicas reach it.
   - alert: QuotaapiMeterSilent
     # The servers report this, so it also covers the clusters that this Prometheus doesn't scrape.
     expr: max by (job, metered_cluster) (min by (job, metered_cluster, meter) (quotaapi_heartbeat_age_seconds)) > 90

@@ -3,6 +3,44 @@ rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
+- name: a server and a meter approach their memory limits
+  interval: 1m
+  input_series:
+  - series: 'process_resident_memory_bytes{job="quotaapi", pod="server"}'
+    values: 890x9 920x10
+  - series: 'kube_pod_container_resource_limits{instance="a", pod="server", container="quotaapi", resource="memory"}'
+    values: 1000x20
+  - series: 'process_resident_memory_bytes{job="quotaapi-meter", pod="meter"}'
+    values: 100x9 475x10
+  - series: 'kube_pod_container_resource_limits{instance="a", pod="meter", container="meter", resource="memory"}'
+    values: 500x20
+  # Neither a second kube-state-metrics nor another limit in the pod changes the result.
+  - series: 'kube_pod_container_resource_limits{instance="b", pod="server", container="quotaapi", resource="memory"}'
+    values: 1000x20
+  - series: 'kube_pod_container_resource_limits{instance="a", pod="server", container="sidecar", resource="memory"}'
+    values: 9000x20
+  - series: 'kube_pod_container_resource_limits{instance="a", pod="meter", container="meter", resource="ephemeral_storage"}'
+    values: 9000x20
+  - series: 'process_resident_memory_bytes{job="quotaapi", pod="unlimited"}'
+    values: 5000x20
+  - series: 'process_resident_memory_bytes{job="another", pod="another"}'
+    values: 499x20
+  - series: 'kube_pod_container_resource_limits{instance="a", pod="another", container="meter", resource="memory"}'
+    values: 500x20
+  alert_rule_test:
+  - eval_time: 9m
+    alertname: QuotaapiMemoryNearLimit
+    exp_alerts: []
+  - eval_time: 12m
+    alertname: QuotaapiMemoryNearLimit
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi, pod: server}
+      exp_annotations:
+        summary: Pod server uses 92% of its memory limit. Raise the limit before all replicas reach it.
+    - exp_labels: {severity: warning, job: quotaapi-meter, pod: meter}
+      exp_annotations:
+        summary: Pod meter uses 95% of its memory limit. Raise the limit before all replicas reach it.
+
 - name: a namespace's quota fills up
   interval: 1m
   input_series:
