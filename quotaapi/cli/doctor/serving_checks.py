@@ -11,7 +11,17 @@ from apis.meta.unstructured import at, find_condition, is_condition_true, owners
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, Severity, error, skipped, warning
 from quotaapi.cli.doctor.pods import UNREADY, deployment_problem, is_down, last_failure, obstacles, run_now
-from quotaapi.cli.doctor.state import API_SERVICE, METER, SERVERS, SPACE_CHECK, ClusterState, component_of
+from quotaapi.cli.doctor.state import (
+    API_SERVICE,
+    CACHE_CHECK,
+    CLUSTER_CHECK,
+    METER,
+    SERVERS,
+    SPACE_CHECK,
+    STARTUP_CHECK,
+    ClusterState,
+    component_of,
+)
 from quotaapi.cli.doctor.storage_checks import is_storage_down
 
 _REGISTER: Final = "quotaapi-register"
@@ -49,7 +59,28 @@ def check_servers(state: ClusterState) -> Iterator[Finding]:
     elif is_storage_down(state):
         yield skipped("They are waiting for their data.")
     elif problem := deployment_problem(state, SERVERS):
-        yield problem
+        startup = _startup(state) if is_down(state, SERVERS) else None
+        if problem.reason != UNREADY or not startup:
+            yield problem
+        if startup:
+            yield startup
+
+
+def _startup(state: ClusterState) -> Finding | None:
+    """Returns what the servers are busy with, if they are still starting."""
+    logs = f"{state.kubectl} logs deploy/{SERVERS} --tail=20"
+    # The startup check also fails while a server waits to compare its clock with kube-apiserver's.
+    if state.health.get(STARTUP_CHECK) is False and state.health.get(CLUSTER_CHECK):
+        problem = "The servers are starting. They first make sure that pods aren't billed for the hub's downtime."
+        remedy = (
+            "Wait, and don't restart them. This takes at most ten minutes. "
+            'To admit pods in the meantime, see docs/tasks/troubleshooting.md, "The emergency switch".'
+        )
+        return error("StoppingSpending", problem, remedy)
+    if state.health.get(CACHE_CHECK) is False:
+        remedy = "If that takes more than a few minutes, check their log:"
+        return error("LoadingData", "The servers haven't loaded their data from etcd yet.", remedy, logs)
+    return None
 
 
 def check_api(state: ClusterState) -> Iterator[Finding]:

@@ -43,7 +43,10 @@ DELETION_POLICY: Final = f"{NAME}-pod-deletion"
 ETCD_CHECK: Final = "readyz/etcd"
 STORE_CHECK: Final = "readyz/store"
 SPACE_CHECK: Final = "healthz/etcd-space"
-"""These three are health endpoints of a server."""
+CACHE_CHECK: Final = "readyz/watch-cache"
+CLUSTER_CHECK: Final = "readyz/kube-apiserver"
+STARTUP_CHECK: Final = "readyz/startup"
+"""These six are health endpoints of a server."""
 
 _MAX_SELECTOR_TERMS: Final = 50
 _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
@@ -314,7 +317,7 @@ async def _with_health(client: KubeClient, state: ClusterState) -> ClusterState:
             health.setdefault(check, True)
 
     addresses = _proxy_paths(state, SERVERS)
-    checks = (ETCD_CHECK, STORE_CHECK, SPACE_CHECK)
+    checks = (ETCD_CHECK, STORE_CHECK, SPACE_CHECK, CACHE_CHECK, CLUSTER_CHECK, STARTUP_CHECK)
     await asyncio.gather(*(ask(address, check) for address in addresses for check in checks))
     return replace(state, health=health)
 

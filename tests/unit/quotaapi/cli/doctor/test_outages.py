@@ -7,7 +7,17 @@ import pytest
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, NO_HEARTBEAT
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import Severity
-from quotaapi.cli.doctor.state import ETCD, ETCD_CHECK, METER, SERVERS, SPACE_CHECK, STORE_CHECK
+from quotaapi.cli.doctor.state import (
+    CACHE_CHECK,
+    CLUSTER_CHECK,
+    ETCD,
+    ETCD_CHECK,
+    METER,
+    SERVERS,
+    SPACE_CHECK,
+    STARTUP_CHECK,
+    STORE_CHECK,
+)
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_meter
@@ -36,6 +46,10 @@ SWITCH_ON: Object = {
 }
 
 
+def starting(health: dict[str, bool]) -> Object:
+    return with_pods(pod(SERVERS, 0, {})) | {"health": {**SOUND.health, CLUSTER_CHECK: True, **health}} | NO_API
+
+
 OUTAGES: dict[str, tuple[Object, list[str]]] = {
     "etcd stopped": (scaled(ETCD, 0) | NO_API, ["etcd is down", "--replicas=3"]),
     "no quorum": (with_pods(pod(ETCD, 0, {}), pod(ETCD, 1, CRASHED)) | NO_API, ["etcd is down", "last words"]),
@@ -45,6 +59,10 @@ OUTAGES: dict[str, tuple[Object, list[str]]] = {
         with_pods(pod(SERVERS, 0, {})) | {"health": {STORE_CHECK: False}} | NO_API,
         ["4711", "docs/tasks/backup.md"],
     ),
+    "loading": (starting({CACHE_CHECK: False}), ["LoadingData"]),
+    "morning": (starting({STARTUP_CHECK: False}), ["billed", "ten minutes"]),
+    "morning without etcd": (starting({STARTUP_CHECK: False, ETCD_CHECK: False}), ["reach etcd"]),
+    "start without kube-apiserver": (starting({STARTUP_CHECK: False, CLUSTER_CHECK: False}), ["PodNotReady"]),
     "no certificate": (with_pods(pod(SERVERS, 0, {})) | {"secrets": set()} | NO_API, ["cronjob/quotaapi-register"]),
     "meter stopped": (scaled(METER, 0), ["meter is down", "scale deploy/quotaapi-meter"]),
     "meter without image": (with_pods(pod(METER, 0, {"waiting": {"reason": "ErrImagePull"}})), ["quotaapi:typo"]),
