@@ -73,11 +73,10 @@ class Gap(NamedTuple):
         if self.affected_namespaces:
             problem += f" for {some_names(self.affected_namespaces)}"
         start = format_rfc3339(self.start)
+        doubt = "may be too high or too low" if self._may_have_stopped_pods() else "may be wrong"
         if self.end == ONGOING:
-            text = f"{problem} since {start}, so usage and spending from then on may be wrong"
-        else:
-            text = f"{problem} from {start} to {format_rfc3339(self.end)}, so the spending in that time may be wrong"
-        return f"{text}, and pods may not have been billed" if self._may_have_stopped_pods() else text
+            return f"{problem} since {start}, so usage and spending from then on {doubt}"
+        return f"{problem} from {start} to {format_rfc3339(self.end)}, so the spending in that time {doubt}"
 
     def _may_have_stopped_pods(self) -> bool:
         concerns_pods = not self.meters or not STOPPED_METERS.isdisjoint(self.meters)

@@ -69,7 +69,7 @@ async def start_serving(server: QuotaServer) -> None:
         lead = partial(backdating.lead, server.workloads.catch_up)
         async with asyncio.TaskGroup() as tasks:
             election = tasks.create_task(_elector(server).run([lead]))
-            await backdating.wait()
+            await backdating.wait(lambda: bool(server.generic.etcd_health.check()))
             election.cancel()
     await backdating.forbid()
     server.startup.finish()

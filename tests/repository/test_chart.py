@@ -9,6 +9,7 @@ import yaml
 from hack.generate_chart import CHART, README, generated_files
 from quotaapi.__main__ import main
 from quotaapi.cli.register.objects import ServiceLocation, registration
+from quotaapi.controllers.metering import backdating
 from tests.helpers.documented import example
 from tests.helpers.server.chart import (
     EVERYTHING,
@@ -109,6 +110,10 @@ def test_a_server_that_is_live_but_not_ready_is_not_restarted() -> None:
 
     paths = [container[probe]["httpGet"]["path"] for probe in ("startupProbe", "livenessProbe", "readinessProbe")]
     assert paths == ["/livez", "/livez", "/readyz"]
+
+
+def test_a_rollout_allows_for_the_longest_start() -> None:
+    assert rendered(EVERYTHING)[SERVERS]["spec"]["progressDeadlineSeconds"] > backdating.MAX_SECONDS
 
 
 def test_every_job_has_a_deadline_and_no_pod_gets_the_key_of_etcds_ca() -> None:

@@ -71,6 +71,8 @@ whenUnsatisfiable: ScheduleAnyway
 
 {{- /* Takes only the component's values. */}}
 {{- define "quotaapi.strategy" -}}
+# After the hub was off, its servers can take ten minutes longer to start, and the meters wait for them.
+progressDeadlineSeconds: 900
 strategy:
   rollingUpdate:
     {{- if .hostNetwork }}

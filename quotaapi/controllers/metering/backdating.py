@@ -14,8 +14,10 @@ meters send heartbeats, the record isn't written, and a starting server doesn't 
 to backdate. If the leader dies, the next one carries on. After an outage of etcd, the previous leader's lease has to
 expire first, which gives the servers that kept running the time to write `SERVED`.
 
-**Serving ends the backdating.** `SERVED` is the fencing token of every backdated write. So a server that has waited
-for a minute can simply begin to serve, whatever the others are doing.
+**Serving ends the backdating.** `SERVED` is the fencing token of every backdated write. So a server can give up and
+begin to serve, whatever the others are doing. That bills the night for every pod that is left, but waiting keeps new
+pods from starting. A server therefore waits while claims are being stopped, up to a limit. Time in which it can't use
+etcd doesn't count, because it couldn't serve then either.
 
 **The oldest silence comes first,** because clusters can share a ledger, whose time never goes back.
 
@@ -33,13 +35,14 @@ from typing import Final
 
 from admission.enforcement.heartbeats import Heartbeat
 from admission.interface import FencingToken
+from apis.garden.storage_keys import NAMESPACE_LEDGERS
 from apis.meta.encoding import codec
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import NoSpace, Put, Snapshot, Transaction
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from quotaapi.controllers.metering.silent_clusters import due_by, stop_spending
 from quotaapi.controllers.runtime.context import ControllerContext
-from quotaapi.controllers.runtime.controller import EXPECTED, Controller, for_each
+from quotaapi.controllers.runtime.controller import EXPECTED, Controller
 from quotaapi.kube.controller_loop import Again
 from quotaapi.quotaserver.newest_time import newest_time
 
@@ -50,8 +53,11 @@ SERVED: Final = INTERNAL + "served"
 IMPORTED: Final = b'{"imported":true}'
 """The body of `SERVED` from an import until a server has served."""
 
-MAX_SECONDS: Final = 60.0
+MAX_SECONDS: Final = 600.0
 """The longest time by which backdating delays a server's start."""
+
+MAX_STALLED_SECONDS: Final = 60.0
+"""How long a server waits while no claim is being stopped. That is enough for a dead leader's lease to expire."""
 
 _POLL_SECONDS: Final = 0.5
 _AHEAD: Final = timedelta(seconds=30)
@@ -80,15 +86,29 @@ class Backdating:
             return bool(self._work(await self._served()))
         return True
 
-    async def wait(self) -> None:
-        """Waits until there is nothing left to backdate, but for `MAX_SECONDS` at most."""
+    async def wait(self, is_etcd_away: Callable[[], bool]) -> None:
+        """Waits until there is nothing left to backdate, or until `MAX_SECONDS` or `MAX_STALLED_SECONDS` is reached."""
         _log.info("waiting for the spending of silent clusters to be stopped")
-        try:
-            async with asyncio.timeout(MAX_SECONDS):
-                while await self.is_needed():  # noqa: ASYNC110 -- heartbeats and `SERVED` can't be watched
-                    await asyncio.sleep(_POLL_SECONDS)
-        except TimeoutError:
-            _log.warning("some pods of silent clusters stay billed for the time in which no server was running")
+        monotonic = asyncio.get_running_loop().time
+        progress = self._progress()
+        waited_seconds = 0.0
+        stalled_seconds = 0.0
+        while await self.is_needed():
+            if waited_seconds >= MAX_SECONDS or stalled_seconds >= MAX_STALLED_SECONDS:
+                _log.warning("some pods of silent clusters stay billed for the time in which no server was running")
+                return
+            began = monotonic()
+            await asyncio.sleep(_POLL_SECONDS)  # Heartbeats, ledgers and `SERVED` can't be watched.
+            if is_etcd_away() or not self._context.reader.synced:
+                # The leader may have lost its lease, so the next one needs the full time.
+                stalled_seconds = 0.0
+                continue
+            seconds = monotonic() - began
+            waited_seconds += seconds
+            stalled_seconds += seconds
+            if (latest := self._progress()) != progress:
+                progress = latest
+                stalled_seconds = 0.0
 
     async def lead(self, prepare: Callable[[], Awaitable[None]]) -> None:
         """Does the work until it is cancelled, and calls `prepare` before each attempt. Only the leader may call it."""
@@ -102,13 +122,33 @@ class Backdating:
         # This fails if a server has just begun to serve. It also shuts out a former leader.
         revision = await self._store(served, served.record.body if served.record else b"{}")
         self._token = FencingToken(SERVED, revision)
-
-        async def stop(item: tuple[Heartbeat, datetime]) -> None:
-            last, time = item
+        failure = None
+        for last, time in work:
             self._set_back(time)
-            await stop_spending(self._context, last)
+            failure = await self._stop_all_possible(last) or failure
+        if failure:
+            raise failure
 
-        await for_each(work, stop, workers=1)
+    async def _stop_all_possible(self, last: Heartbeat) -> Exception | None:
+        """Stops a sender's claims, and retries while that gets further. Returns the error if some are left.
+
+        It raises storage errors if etcd is away, because going on to a later silence would move the ledgers' time.
+        """
+        while True:
+            await self._context.reader.current_version()
+            before = self._progress()
+            try:
+                await stop_spending(self._context, last)
+            except Exception as error:  # noqa: BLE001 -- one broken claim must not get other clusters' nights billed
+                await self._context.reader.current_version()
+                if self._progress() == before:
+                    return error
+            else:
+                return None
+
+    def _progress(self) -> int:
+        """Returns the revision of the latest write to a ledger. Until a server serves, only backdating writes them."""
+        return max((ledger.mod_revision for ledger in self._context.reader.cached(NAMESPACE_LEDGERS) or ()), default=0)
 
     async def forbid(self) -> None:
         """Keeps all servers from backdating to before now. It retries until it succeeds, unless etcd is full."""

@@ -102,15 +102,20 @@ async def stop_spending(context: ControllerContext, last: Heartbeat) -> None:
     options = replace(context.stores[QUOTA_CLAIM.plural].options, mutate=_admit, validate=_admit)
     unchecked = replace(context, stores={QUOTA_CLAIM.plural: Store(options)})
 
-    async def stop(claim: Record) -> None:
-        stored = await context.get(sender.key)
-        if stored and Heartbeat.of_record(stored).heard == last.heard:
-            await unchecked.patch(_USER, claim.key, partial(_stopped, claim), "status")
-
     # If this replica's cache lags, every cluster looks silent.
     newest = await context.reader.get(sender.key)
-    if newest and Heartbeat.of_record(newest).heard == last.heard and (claims := _running(context, sender)):
-        await for_each(claims, stop)
+    if not newest or Heartbeat.of_record(newest).heard != last.heard:
+        return
+    # Keeping the records would hold every claim in memory twice by the end.
+    versions = {claim.key: claim.resource_version for claim in _running(context, sender)}
+
+    async def stop(key: str) -> None:
+        stored = await context.get(sender.key)
+        if stored and (stored == newest or Heartbeat.of_record(stored).heard == last.heard):
+            await unchecked.patch(_USER, key, partial(_stopped, versions[key]), "status")
+
+    if versions:
+        await for_each(versions, stop)
         _log.info("%s in %s stopped spending: no heartbeat since %s", sender.meter, sender.cluster, last.heard)
 
 
@@ -118,8 +123,8 @@ def _running(context: ControllerContext, sender: Sender, limit: int = 0) -> Sequ
     return context.reader.by_index(QUOTA_CLAIM.plural, STOPPABLE_INDEX, f"{sender.meter}/{sender.cluster}", limit=limit)
 
 
-def _stopped(seen: Record, claim: Object) -> Object:
-    if claim["metadata"]["resourceVersion"] != str(seen.resource_version):
+def _stopped(seen_version: int, claim: Object) -> Object:
+    if claim["metadata"]["resourceVersion"] != str(seen_version):
         return claim  # The meter may be back.
     return {**claim, "status": {**claim["status"], "running": {}}}
 

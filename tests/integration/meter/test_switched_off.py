@@ -15,6 +15,7 @@ import pytest
 
 from apis.meta.values import Object
 from quotaapi.__main__ import main
+from quotaapi.cli.doctor.state import CACHE_CHECK, STARTUP_CHECK
 from quotaapi.kube.api_client import KubeClient
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.filling import call, expire_leases
@@ -132,7 +133,7 @@ async def check_the_morning(scene: Scene, pod_minutes: int) -> None:
     assert await scene.billed_minutes() == (pod_minutes + 1, NIGHT + 1)
     assert all(claim["status"]["lineItems"] for claim in await metered.api.items("QuotaClaim"))
     (warning,) = (text for text in (await scene.bill("from=2090-12-02"))["warnings"] if "metered" in text)
-    assert mentions(warning, "2090-12-01T19:00:00Z", "2090-12-02T07:00:00Z", "pods may not have been billed")
+    assert mentions(warning, "2090-12-01T19:00:00Z", "2090-12-02T07:00:00Z", "too high or too low")
 
     for name in PODS:
         await metered.delete_pod(name, scene.team)
@@ -212,6 +213,8 @@ async def test_two_servers_start_together_and_one_is_killed(scene: Scene, tmp_pa
         for server in servers:
             statuses = [server.request("GET", path).status_code for path in ("/livez", "/readyz", "bills")]
             assert statuses == [200, 503, 503]
+            checks = [server.request("GET", f"/{check}").status_code for check in (CACHE_CHECK, STARTUP_CHECK)]
+            assert checks == [200, 503]
             assert server.request("DELETE", f"namespaces/{scene.team}/quotas/quota").status_code == 503
             assert "quotaapi_quota_budget_spent" not in server.request("GET", "/metrics").text
 

@@ -1,9 +1,11 @@
 """Which claims stop spending in a silence, and as of when. Each one costs 1 per minute, from `START` on."""
 
-from collections.abc import AsyncIterator, Callable
-from dataclasses import replace
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from decimal import Decimal
+from functools import partial
 from typing import Any
 from unittest.mock import AsyncMock, Mock, patch
 
@@ -16,7 +18,7 @@ from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.meta.errors import StatusError
-from apis.meta.storage.transaction import NoSpace, Put, Transaction
+from apis.meta.storage.transaction import NoSpace, Put, Transaction, Unavailable
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.manager import FencedAdmission
 from quotaapi.controllers.metering import backdating
@@ -25,6 +27,7 @@ from quotaapi.controllers.metering.silent_clusters import Reachability, due_by, 
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import ALL, Controller
 from quotaapi.quotaserver.heartbeat_store import HeartbeatStore
+from tests.helpers.fakes.clock import VirtualLoop, loop_time
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import START, World, a_world
 from tests.helpers.objects.builders import a_metered_claim, a_metered_cluster, a_quota
@@ -281,11 +284,105 @@ async def test_neither_a_stuck_leader_nor_a_full_etcd_keeps_a_server_from_starti
     server = a_server(world, NIGHT)
 
     with patch.object(backdating, "MAX_SECONDS", 0.01):
-        await server.wait()
+        await server.wait(lambda: False)
     with patch.object(world.leader().transactor, "commit", side_effect=NoSpace("full")):
         await server.forbid()
 
     assert await server.is_needed()
+
+
+@dataclass
+class Morning:
+    """A start after a night, in virtual time. The pods are `east-0`, `east-1` and so on, and `west`.
+
+    East was last heard at `START`, and west seven minutes later. `outage` has the seconds in which etcd is away.
+    """
+
+    pods_in_east: int = 1
+    seconds_per_pod: float = 0
+    outage: range = range(0)
+    unwritable: Collection[str] = ()
+
+    def run(self) -> tuple[Decimal, float]:
+        """Returns the bill, and the seconds that the start has taken."""
+        with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+            return runner.run(self._run())
+
+    async def _run(self) -> tuple[Decimal, float]:
+        async with a_world() as world:
+            await world.create_namespace("garden-dev", "")
+            for number in range(self.pods_in_east):
+                await run_object(world, f"east-{number}", EAST)
+            await run_object(world, "west", WEST)
+            world.now = minute(7)
+            await beat(world, WEST)
+            seconds = await self._start(world)
+            world.now = minute(NIGHT)
+            return await billed(world), seconds
+
+    async def _start(self, world: World) -> float:
+        began = loop_time()
+        cpu = asyncio.Lock()
+        write = ControllerContext.patch
+
+        def is_away() -> bool:
+            return int(loop_time() - began) in self.outage
+
+        async def ask_etcd(request: Callable[..., Awaitable[Any]], *arguments: object) -> Any:
+            if is_away():
+                raise Unavailable("etcd is away")
+            return await request(*arguments)
+
+        async def write_slowly(context: ControllerContext, user: object, key: str, *arguments: object) -> None:
+            async with cpu:
+                await asyncio.sleep(self.seconds_per_pod)
+                if key.rpartition("/")[2] in self.unwritable:
+                    raise ValueError("this claim is damaged")
+                await ask_etcd(write, context, user, key, *arguments)
+
+        server = a_server(world, NIGHT)
+        reader = world.registry.reader
+        with (
+            patch.object(ControllerContext, "patch", write_slowly),
+            patch.object(reader, "current_version", partial(ask_etcd, reader.current_version)),
+        ):
+            async with asyncio.TaskGroup() as tasks:
+                leading = tasks.create_task(server.lead(AsyncMock()))
+                await server.wait(is_away)
+                leading.cancel()
+        await server.forbid()
+        return loop_time() - began
+
+
+@pytest.mark.parametrize(
+    "morning",
+    [
+        Morning(outage=range(70)),
+        Morning(outage=range(700)),
+        Morning(pods_in_east=10, seconds_per_pod=50),
+        Morning(pods_in_east=5, seconds_per_pod=10, outage=range(15, 25)),
+        Morning(pods_in_east=5, seconds_per_pod=10, outage=range(15, 55)),
+    ],
+    ids=["outage", "long outage", "many pods", "one failed write", "outage between two clusters"],
+)
+def test_a_morning_bills_every_pod_until_ten_minutes_after_its_heartbeat(morning: Morning) -> None:
+    cost, _ = morning.run()
+
+    assert cost == morning.pods_in_east * 10 + 17
+
+
+def test_a_start_with_a_claim_that_cannot_be_written_ends_and_stops_all_others() -> None:
+    cost, seconds = Morning(pods_in_east=3, unwritable={"east-0"}).run()
+
+    assert cost == NIGHT + 10 + 10 + 17
+    assert round(seconds / 60) == 1
+
+
+def test_a_start_that_is_still_making_progress_ends_after_ten_minutes() -> None:
+    cost, seconds = Morning(pods_in_east=12, seconds_per_pod=55).run()
+
+    assert cost == 10 * 10 + 3 * NIGHT
+    assert round(seconds / 60) == 10
 
 
 async def test_servers_write_nothing_while_no_claim_is_about_to_stop(world: World) -> None:
@@ -307,4 +404,4 @@ async def test_servers_write_nothing_while_no_claim_is_about_to_stop(world: Worl
     ],
 )
 def test_a_gap_says_when_pods_may_have_stopped_spending(gap: Gap, is_said: bool) -> None:
-    assert ("pods may not have been billed" in gap.warning()) == is_said
+    assert ("too high or too low" in gap.warning()) == is_said
