@@ -5,8 +5,11 @@ prunes it at midnight (UTC), even if it has only just become the leader. It remo
 older than `KEPT_DAYS`, together with its gaps and the Corrections that were booked in it.
 
 Bills are based on the history, and removed days are gone for good. So a leader whose clock is far ahead must
-not be able to remove all of it. Each day, the leader removes only the oldest month. It removes nothing at
-startup, because a wrong clock is usually corrected soon afterwards.
+not be able to remove all of it. Each day, the leader removes only the oldest month.
+
+The hub may be off at every midnight, so a new leader catches up. It first waits for half an hour, because a wrong clock
+is usually corrected soon after startup. It also waits after its clock has skipped a day. The record `PRUNED` keeps a
+series of new leaders from each removing a month on the same day.
 
 Three other kinds of record are pruned at the same time:
 
@@ -52,8 +55,10 @@ from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.reports import refusal
 from apis.garden.v1beta1.reports.bill import WORKLOAD_DAYS
 from apis.garden.v1beta1.reports.correction import BOOKING_INDEX, CORRECTION
+from apis.meta.encoding import codec
+from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Record
-from apis.meta.storage.transaction import Delete, Transaction
+from apis.meta.storage.transaction import Delete, Put, Transaction
 from apis.meta.unstructured import text_at
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.runtime.context import ControllerContext
@@ -65,6 +70,10 @@ from storage.paging import read_pages
 
 _log = logging.getLogger(__name__)
 
+PRUNED: Final = INTERNAL + "pruned"
+"""The key of the record with the date on which a month was last removed."""
+
+_CATCH_UP_SECONDS: Final = 1800.0
 _WORKLOAD_DATES_PER_DAY: Final = 7
 
 _SETTLE_SECONDS: Final = 60.0
@@ -107,32 +116,49 @@ class _HistoryPruning:
 
     async def reconcile(self, _key: str) -> Again:
         today = day_of(millis_of(self._context.clock()))
-        if self._today not in (None, today):
-            self._is_due = True
-            self._has_removed_month = False
-        self._today = today
+        if self._today not in (today, today - timedelta(1)):
+            marker = await self._context.reader.get(PRUNED)
+            self._begin_day(today, is_due=marker is None or marker.body != _marker_body(today))
+            return min(_CATCH_UP_SECONDS, self._seconds_until_end_of(today))
+        if self._today != today:
+            self._begin_day(today, is_due=True)
         if self._is_due:
             first_refusal = today - timedelta(refusal.KEPT_DAYS)
             await self._remove_all(REFUSALS, refusals_key(first_refusal))
             await self._remove_all(REFUSAL_INDEX, refusal_index_prefix(first_refusal))
-            await self._prune(today - timedelta(KEPT_DAYS))
+            await self._prune(today)
             await self._prune_workloads(today - timedelta(WORKLOAD_DAYS))
             self._is_due = False
-        # Return a delay rather than a time, so that a clock that jumps ahead doesn't start pruning at once.
-        midnight = datetime.combine(today + timedelta(1), time(), UTC)
+        return self._seconds_until_end_of(today)
+
+    def _begin_day(self, today: date, *, is_due: bool) -> None:
+        self._today = today
+        self._is_due = is_due
+        self._has_removed_month = False
+
+    def _seconds_until_end_of(self, day: date) -> float:
+        # This is a delay rather than a time, so that a clock that jumps ahead doesn't start pruning at once.
+        midnight = datetime.combine(day + timedelta(1), time(), UTC)
         return (midnight - self._context.clock()).total_seconds() + 1
 
-    async def _prune(self, first_kept: date) -> None:
-        """Removes the oldest month if it ended before `first_kept`, with its retired spending and gaps."""
+    async def _prune(self, today: date) -> None:
+        """Removes the oldest month if all its days are too old, with its retired spending and gaps."""
+        first_kept = today - timedelta(KEPT_DAYS)
         oldest = await self._oldest_month()
         if oldest is not None and oldest < first_kept.replace(day=1) and not self._has_removed_month:
             await self._remove_month(oldest)
             self._has_removed_month = True
+            await self._mark_as_pruned(today)
             oldest = await self._oldest_month()
         first_kept = min(first_kept, oldest or first_kept)
         await self._remove_corrections_before(first_kept)
         await self._remove_retired_before(first_kept)
         await self._remove_gaps_before(first_kept)
+
+    async def _mark_as_pruned(self, today: date) -> None:
+        token = self._context.fencing_token()
+        transaction = Transaction({token.key: token.mod_revision}, [Put(PRUNED, _marker_body(today))])
+        await self._context.run_write(self._context.transactor.commit(transaction))
 
     async def _oldest_month(self) -> date | None:
         page = await self._context.backend.range(DAYS, limit=1)
@@ -195,6 +221,10 @@ async def _remove(context: ControllerContext, records: Sequence[Record]) -> None
         deletes = [Delete(record.key) for record in part]
         await context.run_write(context.transactor.commit(Transaction(guards, deletes)))
         _log.info("deleted %d old records, from %s to %s", len(part), part[0].key, part[-1].key)
+
+
+def _marker_body(today: date) -> bytes:
+    return codec.encode({"date": today.isoformat()})
 
 
 def _quota_uid(retired: Record) -> str:

@@ -205,6 +205,53 @@ async def test_nothing_is_removed_at_the_start_and_a_failure_is_made_up_for_once
         assert past.dates() == WRITTEN_DAYS - DAYS_IN_JANUARY
 
 
+async def lead_for(past: Past, hours: float, *, jump_days: int = 0) -> None:
+    """Runs a new leader's pruning whenever it asks for it. The clock jumps ahead right after its start."""
+    context = past.leader.context()
+    controller = history_pruning(context)
+    seconds_left = hours * 3600
+    while True:
+        delay = (await reconcile_again(controller, context))["all"]
+        assert isinstance(delay, float)
+        if delay > seconds_left:
+            return
+        seconds_left -= delay
+        past.leader.one.now += timedelta(days=jump_days, seconds=delay)
+        jump_days = 0
+
+
+async def test_a_hub_that_is_off_at_every_midnight_is_pruned_in_the_morning(past: Past) -> None:
+    keys = [key(START.date(), "garden-dev") for key in (workloads_key, refusals_key)]
+    await past.leader.backend.commit(Transaction({}, [Put(key, b"{}") for key in keys]))
+    past.go_to(KEPT_DAYS + DAYS_IN_JANUARY + 0.25)
+
+    await lead_for(past, hours=1)
+
+    assert {key.split("/")[1] for key in past.keys(UNCACHED)} == {"2026-02"}
+
+
+async def test_several_new_leaders_with_a_wrong_clock_remove_only_one_month_in_a_day(past: Past) -> None:
+    past.go_to(10_000.25)
+    await lead_for(past, hours=0.25)
+    assert past.dates() == WRITTEN_DAYS
+
+    for _ in range(2):
+        await lead_for(past, hours=1)
+        assert past.dates() == WRITTEN_DAYS - DAYS_IN_JANUARY
+
+    past.go_to(10_001.25)
+    await lead_for(past, hours=1)
+    assert past.dates() == 0
+
+
+async def test_a_clock_that_jumps_ahead_just_before_pruning_postpones_it(past: Past) -> None:
+    past.go_to(WRITTEN_DAYS + 0.999)
+
+    await lead_for(past, hours=0.25, jump_days=10_000)
+
+    assert past.dates() == WRITTEN_DAYS
+
+
 async def test_a_deposed_leader_removes_nothing(past: Past) -> None:
     past.go_to(10_000)
     await past.leader.depose()
