@@ -14,21 +14,20 @@ from apis.meta.storage.record import Record
 from storage.interface import HiddenIndex, Reader
 
 
-def _ended_days(ledger: Record) -> object:
-    return (ledger.header.books or {}).get("ended")
+def _stored_owners(ledger: Record) -> object:
+    """Returns the parts of a ledger that name quotas, without decoding them."""
+    books = ledger.header.books or {}
+    return ledger.body, books.get("ended"), books.get("pinned")
 
 
 def _owning_quotas(ledger: Record) -> set[str]:
     books = books_of(ledger)
     if books is None:
         return set()
-    owners = (books.owners, *(span.owners for span in books.ended))
-    return {quota.name for of_day in owners for quota in of_day.quotas}
+    return {quota.name for of_day in books.all_owners for quota in of_day.quotas}
 
 
-LEDGERS_BY_QUOTA: Final = HiddenIndex(
-    NAMESPACE_LEDGERS, lambda ledger: (ledger.body, _ended_days(ledger)), _owning_quotas
-)
+LEDGERS_BY_QUOTA: Final = HiddenIndex(NAMESPACE_LEDGERS, _stored_owners, _owning_quotas)
 """An index of the namespaces' ledgers, keyed by the `namespace/name` of a quota.
 
 A ledger is listed under each quota that currently selects its namespace. It is also listed under the quotas

@@ -66,13 +66,23 @@ class CorrectedDays:
 
         A time without spending, such as a gap, gets the owners of the month's nearest day that has some.
         """
-        first, _ = days_of(self._when)
-        nearest = min(self._within(self.namespace, self._month), key=lambda day: abs(day.date - first), default=None)
+        nearest = self._nearest()
         found = {self.namespace: [nearest.owners if nearest else self._current]}
         for account in sorted(self._days):
             if days := self.days(account):
                 found[account] = [day.owners for day in days]
         return found
+
+    def takes_owners_from(self, when: date) -> bool:
+        """Reports whether the result of `owners` depends on the namespace's owners on this date."""
+        if days := self.days(self.namespace):
+            return any(day.date == when for day in days)
+        nearest = self._nearest()
+        return nearest is not None and nearest.date == when
+
+    def _nearest(self) -> Day | None:
+        first, _ = days_of(self._when)
+        return min(self._within(self.namespace, self._month), key=lambda day: abs(day.date - first), default=None)
 
     def former_quotas(self) -> list[str]:
         """Returns the quotas that the namespace has left on the first corrected day, if the day before shows them."""

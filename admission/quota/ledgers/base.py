@@ -122,6 +122,11 @@ class NamespaceLedger(CountLedger):
         """
         self.books = self.books.trimmed(self.used, is_named)
 
+    def pin_owners(self) -> None:
+        """Makes the current day keep its quotas and billing labels, even if the namespace moves."""
+        self.books = replace(self.books, pinned=self.books.owners_today)
+        self.touched = True
+
     def forget_days_until(self, last: date, now_millis: int) -> None:
         """Advances the books to `now_millis`, and removes the completed days up to and including `last`.
 

@@ -14,6 +14,9 @@ write first assigns the days that have ended to the old owners, and then stores 
 happens later changes those days. Days are not split, so a namespace that moves to another team takes the
 current day with it.
 
+**A Correction pins the owners** of the current day, if it relies on them. Otherwise, a move would leave one team with
+the credit and the other with the spending. The old team then also pays for the rest of that day.
+
 **Days leave the ledger after they have ended.** The leader moves them to the history (`spending_history.py`) just
 after midnight. Until then they stay in the ledger, and readers find them there. A late or absent leader
 therefore loses nothing, and admission never has to write history. If the ledger isn't written for several
@@ -128,7 +131,7 @@ class Books:
     The amounts are correct as of the time `at`, in Unix milliseconds. `today` is the spending of the day that
     contains `at`, and `ended` lists the earlier days in order. Spending after `at` is computed from the
     current usage, `used`, and is attributed to `owners`. `running_items` and `items_today` are the line
-    items of `used` and `today`.
+    items of `used` and `today`. If `pinned` is set, it replaces `owners` for the day that contains `at`.
     """
 
     at: int
@@ -138,6 +141,17 @@ class Books:
     ended: tuple[Span, ...] = ()
     running_items: Items[Nanos] = field(default_factory=dict)
     items_today: Items[NanoMillis] = field(default_factory=dict)
+    pinned: Owners | None = None
+
+    @property
+    def owners_today(self) -> Owners:
+        """The owners of the day that contains `at`."""
+        return self.pinned or self.owners
+
+    @property
+    def all_owners(self) -> tuple[Owners, ...]:
+        """The owners of the days in the books, and of the days to come."""
+        return (*(span.owners for span in self.ended), self.owners_today, self.owners)
 
     @property
     def is_empty(self) -> bool:
@@ -156,11 +170,13 @@ class Books:
             today = accrued(self.today, rate, now_millis - self.at)
             items = accrued_items(self.items_today, self.running_items, now_millis - self.at)
             ended = self.ended
+            pinned = self.pinned
         else:
             today = accrued({}, rate, now_millis % DAY)
             items = accrued_items({}, self.running_items, now_millis % DAY)
             ended = (*self.ended, *self._spans_before(now_millis, rate))
-        return Books(now_millis, self.used, self.owners, today, ended, self.running_items, items)
+            pinned = None
+        return Books(now_millis, self.used, self.owners, today, ended, self.running_items, items, pinned)
 
     def _spans_before(self, now_millis: int, rate: Usage) -> Iterator[Span]:
         """Yields the spending of the days that have ended between `at` and `now_millis`.
@@ -170,7 +186,7 @@ class Books:
         midnight = self.at - self.at % DAY + DAY
         if completed := accrued(self.today, rate, midnight - self.at):
             items = accrued_items(self.items_today, self.running_items, midnight - self.at)
-            yield Span(day_of(self.at), day_of(self.at), completed, self.owners, items)
+            yield Span(day_of(self.at), day_of(self.at), completed, self.owners_today, items)
         if rate and now_millis - midnight >= DAY:
             daily = accrued({}, rate, DAY)
             items = accrued_items({}, self.running_items, DAY)
@@ -182,7 +198,7 @@ class Books:
         The last day in the books is still in progress, and only includes the spending up to `at`.
         """
         current = day_of(self.at)
-        for span in (*self.ended, Span(current, current, self.today, self.owners, self.items_today)):
+        for span in (*self.ended, Span(current, current, self.today, self.owners_today, self.items_today)):
             start = max(span.first, first)
             length = (min(span.last, last) - start).days + 1
             if length > 0 and (spent := _in_hours(span.daily)):
@@ -215,6 +231,8 @@ class Books:
         stored: Object = {"at": self.at, "today": encode_amounts(self.today)}
         if self.items_today:
             stored["items"] = encode_items(self.items_today)
+        if self.pinned:
+            stored["pinned"] = self.pinned.encode()
         if self.ended:
             stored["ended"] = [span.encode() for span in self.ended]
         return stored
@@ -226,7 +244,8 @@ class Books:
         ended = tuple(map(Span.decode, stored.get("ended", ())))
         today = decode_amounts(stored["today"], NanoMillis)
         items = decode_items(stored.get("items"), NanoMillis)
-        return cls(stored["at"], used, owners, today, ended, running_items or {}, items)
+        pinned = Owners.decode(stored["pinned"]) if "pinned" in stored else None
+        return cls(stored["at"], used, owners, today, ended, running_items or {}, items, pinned)
 
 
 def encode_amounts(amounts: Mapping[str, int]) -> dict[str, str]:

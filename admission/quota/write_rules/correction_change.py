@@ -90,6 +90,8 @@ class _BookingChange(ObjectChange, ABC):
         if any(ledger.books.days(*days_of(f"{first:%Y-%m}"))):
             # Storing the ledger's time keeps a replica whose clock is behind from making the month smaller.
             ledger.touched = True
+        if "undoes" not in spec and days.takes_owners_from(day_of(ledger.now_millis)):
+            ledger.pin_owners()
         booking = replace(wanted, budgets={name: budget.entry for name, budget in budgets.items()})
         month = days.earlier.including(self._correction, booking)
         balances.put(corrected_key(first, days.namespace), month.encode(), NO_HEADER)

@@ -214,7 +214,7 @@ def open_days(namespace: str, read: Callable[[str], Record | None]) -> dict[date
     days: dict[date, Day[NanoHours]] = {}
     for books in books_in(namespace, read):
         days.update((when, day.in_hours()) for when, day in books.ended.items())
-        days[date_of(books.at)] = Day(books.today, books.owners).in_hours()
+        days[date_of(books.at)] = Day(books.today, books.pinned or books.owners).in_hours()
     return {when: day for when, day in days.items() if day.spent}
 
 

@@ -60,6 +60,7 @@ class StoredBooks:
     """A ledger's daily spending up to the time `at`.
 
     After that time, spending accrues at the rate given by `charge`, and is recorded under `owners`.
+    If `pinned` is set, it has the owners of the day that contains `at` instead.
     """
 
     at: int
@@ -69,6 +70,7 @@ class StoredBooks:
     ended: Mapping[date, Day[NanoMillis]] = field(default_factory=dict)
     running_items: Sums[Nanos] = field(default_factory=Sums)
     items_today: Sums[NanoMillis] = field(default_factory=Sums)
+    pinned: Owners | None = None
 
     def carried_to(self, until: int) -> "StoredBooks":
         """Returns the daily spending that the ledger should have at the time `until`.
@@ -79,14 +81,17 @@ class StoredBooks:
         items = Sums(self.items_today)
         item_steps = dict(daily_steps(self.running_items, self.at, until))
         ended = dict(self.ended)
+        pinned = self.pinned
         for end, amounts in daily_steps(rate_of(self.charge), self.at, until):
             today.update(amounts)
             add_to_day(items, item_steps[end])
             if end % DAY == 0 and today:
-                ended[date_of(end - 1)] = Day(today, self.owners, items)
+                ended[date_of(end - 1)] = Day(today, pinned or self.owners, items)
                 items = Sums()
                 today = Sums()
-        return replace(self, at=until, today=today, ended=ended, items_today=items)
+            if end % DAY == 0:
+                pinned = None
+        return replace(self, at=until, today=today, ended=ended, items_today=items, pinned=pinned)
 
 
 def read_books(record: Record | None) -> StoredBooks | None:
@@ -110,6 +115,7 @@ def read_books(record: Record | None) -> StoredBooks | None:
         ended=ended,
         running_items=item_sums(record.header.items, Nanos),
         items_today=item_sums(stored.get("items"), NanoMillis),
+        pinned=read_owners(stored["pinned"]) if "pinned" in stored else None,
     )
 
 

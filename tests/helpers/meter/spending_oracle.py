@@ -4,7 +4,7 @@ It computes them from the API objects that exist over time.
 
 The model imports nothing from the server and never reads the server's ledgers. It applies the documented
 rules using exact fractions. A namespace's spending for a day is rounded down once, to billionths, and is
-attributed to the quotas and labels that the namespace had at the end of that day.
+attributed to the quotas and labels that the namespace had at the end of that day, or when it was first corrected.
 """
 
 from collections import defaultdict
@@ -84,6 +84,7 @@ class _Day:
     owners: Owners
     exact: Amounts = field(default_factory=dict)
     quantities: dict[Item, Fraction] = field(default_factory=lambda: defaultdict(Fraction))
+    is_pinned: bool = False
 
     @property
     def spent(self) -> Amounts:
@@ -137,7 +138,7 @@ class SpendingOracle:
                 self.owners[Account(namespace, quota.name)] = Owners(frozenset([quota]), {})
                 add(self._rates[Account(namespace, quota.name)], rate)
         for (account, day), stored in self.days.items():
-            if day == self.now.date():
+            if day == self.now.date() and not stored.is_pinned:
                 stored.owners = self.owners[account]
 
     def advance(self, until: datetime) -> None:
@@ -151,7 +152,7 @@ class SpendingOracle:
                 add(day.exact, spent)
                 for item, quantity in self._items[account]:
                     day.quantities[item] += quantity * hours
-                self._count_against_budgets(day.owners, account.namespace, today, spent)
+                self._count_against_budgets(self.owners[account], account.namespace, today, spent)
             self.now = end
 
     def correct(self, correction: Object) -> None:
@@ -164,6 +165,7 @@ class SpendingOracle:
                     [{metric: max(amount, -net.get(metric, Fraction())) for metric, amount in amounts.items()}]
                 )
                 shares[account] = share, found.owners
+                found.is_pinned = not account.bound_to
                 self._count_against_budgets(found.owners, namespace, day, share)
         self.corrections.append(_Correction(correction["metadata"]["name"], day, self.now.date(), shares))
 

@@ -3,14 +3,16 @@
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
 from apis.meta.values import Object
+from quotaapi.__main__ import main
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.etcd.inspection import assert_exact
-from tests.helpers.objects.builders import a_claim, a_correction, an_object
+from tests.helpers.objects.builders import a_claim, a_correction, a_quota, an_object
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.server.set_clock import SetClock
 
@@ -157,3 +159,36 @@ async def test_bad_input_is_refused_at_its_field(apis: tuple[Api, Api], day: str
     correction["spec"] |= wrong
 
     assert fields_of(await apis[0].create(correction)) == [field]
+
+
+@pytest.mark.slow
+async def test_a_refunded_day_keeps_its_quota_through_an_export_and_an_import(
+    tmp_path: Path, own_etcd_url: str
+) -> None:
+    clock = SetClock(tmp_path / "now", datetime(2031, 1, 1, tzinfo=UTC))
+    selects = {"kubernetes.io/metadata.name": NAMESPACE}
+    with clock.server(tmp_path / "data", own_etcd_url) as server:
+        async with server.client() as session:
+            api = Api(session)
+            await api.have(a_quota(name="old", scope="shared", selects=selects))
+            await api.have(a_claim(metrics={"cost": "100"}, namespace=NAMESPACE, binding=None))
+            clock.set(clock.now + timedelta(hours=1))
+            await api.delete("QuotaClaim", NAMESPACE, "claim")
+            await api.have(a_correction("refund", NAMESPACE, "2031-01", {"cost": "-100"}))
+            await api.delete("Quota", "garden-trial", "old")
+            await api.have(a_quota(name="new", scope="shared", selects=selects))
+    assert_exact(own_etcd_url, "--history")
+    arguments = [str(tmp_path / "export.jsonl"), "--etcd-servers", own_etcd_url]
+    assert await asyncio.to_thread(main, ["export", *arguments]) == 0
+    assert await asyncio.to_thread(main, ["import", *arguments, "--etcd-prefix=/imported"]) == 0
+    clock.set(clock.now + timedelta(days=1))
+
+    with clock.server(tmp_path / "data", own_etcd_url, arguments=["--etcd-prefix=/imported"]) as server:
+        async with server.client() as session:
+            api = Api(session)
+            await api.have(a_claim(metrics={"cost": "1"}, namespace=NAMESPACE, binding=None))
+            (bill,) = (await api.request("GET", "bills?groupBy=quota")).body["items"]
+
+    rows = [(row["name"], row["spent"]["cost"]) for row in bill["rows"]]
+    assert rows == [("garden-trial/old", "100"), ("garden-trial/old", "-100")]
+    assert_exact(own_etcd_url, "--etcd-prefix=/imported", "--history")

@@ -230,8 +230,7 @@ async def _of_namespaces_that_mention(
     accounts = {
         account
         for account, own in books.items()
-        if label_value in own.owners.labels.values()
-        or any(label_value in span.owners.labels.values() for span in own.ended)
+        if any(label_value in owners.labels.values() for owners in own.all_owners)
     }
     encoded = codec.encode(label_value)
     async for some in in_parts(records):

@@ -1,6 +1,7 @@
 """What Corrections do to bills and budgets. Each test starts at noon on 29 January."""
 
 from collections.abc import AsyncIterator
+from decimal import Decimal
 
 import pytest
 import pytest_asyncio
@@ -10,6 +11,7 @@ from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
+from quotaapi.quotaserver.ledger_indexes import LEDGERS_BY_QUOTA
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import World, a_world, costs
 from tests.helpers.objects.builders import a_binding, a_claim, a_quota, an_object
@@ -357,3 +359,64 @@ async def test_a_days_credit_is_limited_to_what_its_owner_still_owes(world: Worl
 
     rows = (await world.bill("groupBy=label:team"))["rows"]
     assert {row["name"]: row["net"]["cost"] for row in rows if "net" in row} == {"a": "0", "b": "60"}
+
+
+async def costs_of_teams(world: World) -> list[str]:
+    """Returns what the teams a and b are billed, and checks that their quotas' bills agree with their labels' rows."""
+    by_label = dict.fromkeys("ab", Decimal(0))
+    for team, cost in costs(await world.bill("groupBy=label:team")):
+        by_label[team] += Decimal(cost)
+    for team, total in by_label.items():
+        assert Decimal((await world.bill(quota=f"garden-trial/{team}"))["total"]["spent"].get("cost", 0)) == total
+    return list(map(str, by_label.values()))
+
+
+@pytest.mark.parametrize("when", [DAY, "2026-01"])
+async def test_a_refunded_day_stays_with_its_team_when_the_namespace_moves(world: World, when: str) -> None:
+    await world.have(budgeted("a"), budgeted("b"))
+    await spend(world, "shop", "100", "a")
+    await create(world, "first", terms("-60", when))
+    await world.relabel("shop", team="b")
+    await create(world, "second", terms("-40", when))
+    assert await costs_of_teams(world) == ["0", "0"]
+
+    world.wait(days=1)
+    assert await costs_of_teams(world) == ["0", "0"]
+    await world.record_days()
+    assert await costs_of_teams(world) == ["0", "0"]
+    assert not world.registry.reader.by_hidden_index(LEDGERS_BY_QUOTA, "garden-trial/a")
+
+
+async def test_after_a_credit_and_a_move_the_old_team_pays_until_midnight(world: World) -> None:
+    await world.have(budgeted("a"), budgeted("b"))
+    await world.create_namespace("shop", "1", team="a")
+    world.wait(hours=2)
+    await create(world, "credit", terms("-2"))
+    await world.relabel("shop", team="b")
+
+    forecast = (await world.bill("groupBy=label:team"))["forecast"]
+    assert forecast["rows"] == [{"name": "a", "cost": "10.00"}, {"name": "b", "cost": "48.00"}]
+    world.wait(days=2, hours=10)
+    assert await costs_of_teams(world) == ["10", "48"]
+
+
+@pytest.mark.parametrize("action", ["credit for yesterday", "dry run", "undo", "credit before today's spending"])
+async def test_today_still_moves_if_no_correction_has_relied_on_its_owners(world: World, action: str) -> None:
+    await world.have(budgeted("a"), budgeted("b"))
+    await spend(world, "shop", "10", "a")
+    await create(world, "old", terms("-1", "2026-01"))
+    world.wait(days=1)
+    if action == "credit before today's spending":
+        await create(world, "new", terms("-1", "2026-01"))
+    await world.have(a_claim(metrics={"cost": "7"}, namespace="shop", binding=None))
+    world.wait(hours=1)
+    if action == "credit for yesterday":
+        await create(world, "new", terms("-1"))
+    elif action == "dry run":
+        await create(world, "new", terms("-1", "2026-01"), dry_run=True)
+    elif action == "undo":
+        await create(world, "new", {"undoes": "old"})
+
+    await world.relabel("shop", team="b")
+
+    assert (await costs_of_teams(world))[1] == "7"
