@@ -91,7 +91,8 @@ async def run_controllers(server: QuotaServer) -> None:
     async with asyncio.TaskGroup() as group:
         group.create_task(_backdating(server).keep_forbidding())
         group.create_task(reachability.run())
-        await leader.run(tasks)
+        with server.pacer.pacing():
+            await leader.run(tasks)
 
 
 def _elector(server: QuotaServer) -> LeaderElector:

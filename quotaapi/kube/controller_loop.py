@@ -15,7 +15,7 @@ from typing import Final, Generic, NoReturn, TypeVar
 
 from apis.meta import metrics
 from apis.meta.backoff import Backoff
-from quotaapi.kube.work_queue import WorkQueue
+from quotaapi.kube.work_queue import Pace, WorkQueue
 
 _log = logging.getLogger(__name__)
 
@@ -78,9 +78,9 @@ class ControllerLoop(Generic[K]):
         """
         self._queue.add(key, seconds, bulk=bulk)
 
-    async def run(self) -> NoReturn:
+    async def run(self, pace: Pace | None = None) -> NoReturn:
         """Runs the loop until it is cancelled. A loop can only be run once."""
-        await self._queue.run(self._attempt, self._workers)
+        await self._queue.run(self._attempt, self._workers, pace)
 
     async def _attempt(self, key: K, is_bulk: bool) -> None:
         try:

@@ -23,6 +23,9 @@ from sortedcontainers import SortedList
 
 K = TypeVar("K", bound=Hashable)
 
+Pace = Callable[[], Awaitable[None]]
+"""A function that is called after each key has been started. The next key waits until it returns."""
+
 CLOCK_CHECK_SECONDS: Final = 1.0
 
 _TURNS_PER_BULK_TURN: Final = 4
@@ -77,7 +80,7 @@ class WorkQueue(Generic[K]):
             self._appointments[key] = time, next(self._serials), key
             self._calendar.add(self._appointments[key])
 
-    async def run(self, work: Callable[[K, bool], Awaitable[None]], workers: int) -> NoReturn:
+    async def run(self, work: Callable[[K, bool], Awaitable[None]], workers: int, pace: Pace | None = None) -> NoReturn:
         """Calls `work(key, is_bulk)` for each key that is due, up to `workers` at a time, until cancelled."""
         turn = 0
         try:
@@ -88,6 +91,8 @@ class WorkQueue(Generic[K]):
                     turn = (turn + 1) % _TURNS_PER_BULK_TURN
                     lane = await self._wait_for_lane(workers, prefers_bulk=turn == 0)
                     tasks.create_task(self._work(work, self._take(lane)))
+                    if pace is not None:
+                        await pace()
         finally:
             while self._timers:
                 self._timers.popitem()[1].cancel()

@@ -87,6 +87,7 @@ class QuotaServer:
     """The cluster's ResourceQuotas, or None if there is no cluster or the ResourceQuota plugin is disabled."""
     workloads: WorkloadRecorder
     startup: Startup
+    pacer: Pacer
 
 
 PostStartHook = Callable[[QuotaServer, int], Coroutine[Any, Any, None]]
@@ -148,7 +149,9 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         max_object_bytes=config.etcd_max_request_bytes,
         limit_ranges=config.enables("LimitRanger"),
     )
-    parts = QuotaServer(server, config, evaluator, resolver, controllers, resource_quotas, sources.workloads, startup)
+    parts = QuotaServer(
+        server, config, evaluator, resolver, controllers, resource_quotas, sources.workloads, startup, sources.pacer
+    )
     return Implementation(
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),

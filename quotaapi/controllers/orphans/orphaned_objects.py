@@ -13,6 +13,7 @@ from admission.cluster_lookups import NamespaceLookup
 from apis.garden.storage_keys import resource_prefix, split_object_key
 from apis.garden.v1beta1.register import RESOURCES
 from apis.meta import metrics
+from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import Controller
 from quotaapi.kube.controller_loop import Again
@@ -46,10 +47,10 @@ async def report_orphaned_objects(
 
 async def _report(context: ControllerContext, namespaces: NamespaceLookup) -> None:
     """Logs each missing namespace that still has objects, and exports the total number of those objects as a metric."""
-    occupied = _count_by_namespace(context)
+    occupied = await _count_by_namespace(context)
     missing = [name for name in occupied if await namespaces.phase(name) is None]
     # A namespace may have been emptied and deleted during the lookups.
-    counts = _count_by_namespace(context) if missing else occupied
+    counts = await _count_by_namespace(context) if missing else occupied
     for name in missing:
         if counts[name]:
             _log.warning(
@@ -62,7 +63,9 @@ async def _report(context: ControllerContext, namespaces: NamespaceLookup) -> No
     _ORPHANED.set(sum(counts[name] for name in missing))
 
 
-def _count_by_namespace(context: ControllerContext) -> Counter[str]:
-    return Counter(
-        split_object_key(record.key)[1] for plural in _PLURALS for record in context.cached(resource_prefix(plural))
-    )
+async def _count_by_namespace(context: ControllerContext) -> Counter[str]:
+    counts = Counter[str]()
+    for plural in _PLURALS:
+        async for records in in_parts(context.cached(resource_prefix(plural))):
+            counts.update(split_object_key(record.key)[1] for record in records)
+    return counts

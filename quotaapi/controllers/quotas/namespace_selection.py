@@ -16,7 +16,6 @@ the labels. The periodic round catches three cases:
 * A Meter has been unready for too long.
 """
 
-import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -35,6 +34,7 @@ from apis.meta.storage.record import Record
 from apis.meta.unstructured import is_condition_true
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.apiserver.pacing import pause
 from quotaapi.controllers.runtime.context import ControllerContext, PacedWriter
 from quotaapi.controllers.runtime.controller import ALL, EXPECTED, Controller, Watch, for_each, indexes_changed
 from quotaapi.kube.controller_loop import Again
@@ -128,7 +128,7 @@ class _Selections:
         ]
         selectors = await self._resolver.selectors()
         if selectors is not self._selectors:
-            self._forget_affected(selectors)
+            await self._forget_affected(selectors)
         seen = self._look(selectors)
         if seen is None:
             return _SETTLE_SECONDS
@@ -150,7 +150,7 @@ class _Selections:
         # The next round confirms the changes that this one has written.
         return _SWEEP_SECONDS if is_settled and not has_reported else _SETTLE_SECONDS
 
-    def _forget_affected(self, selectors: Selectors) -> None:
+    async def _forget_affected(self, selectors: Selectors) -> None:
         """Switches to a new set of selectors, and forgets the earlier results that may no longer be valid.
 
         If the new selectors may affect a namespace, that namespace will be compared again. The results for
@@ -158,11 +158,12 @@ class _Selections:
         """
         changes = selectors.changed_since(self._selectors)
         self._selectors = selectors
-        self._right = {
-            name: seen
-            for name, seen in self._right.items()
-            if not changes.affect(self._selected[name], self._compared[name])
-        }
+        earlier = self._right
+        self._right = {}
+        for name, seen in earlier.items():
+            if not changes.affect(self._selected[name], self._compared[name]):
+                self._right[name] = seen
+            await pause()
 
     def _look(self, selectors: Selectors) -> Mapping[str, _Seen] | None:
         """Returns the current state of each namespace, or None if a cache is not up to date.
@@ -246,7 +247,7 @@ class _Selections:
             if (change := readiness.ReadinessChange(record.key, quota, ready, enforced)).is_needed:
                 await self._write(change)
                 has_reported = True
-            await asyncio.sleep(0)
+            await pause()
         return has_reported
 
     def _selected_namespaces(self, seen: Mapping[str, _Seen]) -> Mapping[str, Mapping[str, Object]]:

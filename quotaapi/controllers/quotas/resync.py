@@ -13,7 +13,6 @@ compared again. A very busy ledger might change during every attempt. It then st
 quiet moment, and the metric keeps reporting it.
 """
 
-import asyncio
 import logging
 from collections.abc import Sequence
 from typing import Final
@@ -26,6 +25,7 @@ from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.storage.record import InconsistentRecord
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.apiserver.pacing import pause
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import Controller
 from quotaapi.kube.controller_loop import Again
@@ -81,12 +81,13 @@ async def _recount(context: ControllerContext) -> Sequence[LedgerDiscrepancy]:
         async for page in read_pages(context.backend, prefix, revision=revision):
             async for records in in_parts(page):
                 recount.add(records)
+            await pause()
     found: list[LedgerDiscrepancy] = []
     for number, finding in enumerate(recount.findings(), 1):
         if finding is not None:
             found.append(finding)
         if number % COMPARED_LEDGERS == 0:
-            await asyncio.sleep(0)
+            await pause()
     return found
 
 

@@ -9,6 +9,10 @@ stores no state, so nothing is lost when the leader changes.
 
 Keys are reconciled concurrently. So a webhook that hangs for one namespace doesn't delay the others, unless
 all `WORKERS` of a controller are waiting for it.
+
+Some events, such as a new quota or the end of a month, cause work for every namespace or claim. While clients are
+writing, the loop and `for_each` start that work more slowly, so that pods don't wait behind it
+(`quotaapi.apiserver.pacing`). Within a controller, a key that has just changed overtakes those that were only listed.
 """
 
 import asyncio
@@ -24,6 +28,7 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import InconsistentRecord, Record
 from apis.meta.storage.transaction import TransactionError
 from apis.meta.unstructured import at
+from quotaapi.apiserver.pacing import pause_after_start
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
 from storage.interface import Event, Facts, ListOptions, StorageError, Subscription
@@ -117,7 +122,7 @@ class Controller:
         self.subscribe(partial(loop.add, seconds=self.settle_seconds))
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(feed.run())
-            await loop.run()
+            await loop.run(pause_after_start)
 
     async def _reconcile(self, key: str) -> Again:
         try:
@@ -153,7 +158,7 @@ class Controller:
 
     async def _add_all(self, loop: ControllerLoop[str]) -> None:
         for key in await self.keys():
-            loop.add(key)
+            loop.add(key, bulk=True)
 
     async def _forward(self, watch: Watch, subscription: Subscription, loop: ControllerLoop[str]) -> NoReturn:
         while True:
@@ -192,21 +197,23 @@ async def for_each(items: Collection[T], work: Callable[[T], Awaitable[object]],
 
     A failure doesn't stop the other calls. If any of them fail, one of the errors is raised at the end.
     """
-    waiting = iter(items)
+    free = asyncio.Semaphore(workers)
     failure: Exception | None = None
 
-    async def worker() -> None:
+    async def attempt(item: T) -> None:
         nonlocal failure
-        for item in waiting:
-            try:
-                await work(item)
-            except Exception as error:  # noqa: BLE001 -- raised below, unless another one says more
-                if failure is None or not isinstance(error, EXPECTED):
-                    failure = error
-            await asyncio.sleep(0)
+        try:
+            await work(item)
+        except Exception as error:  # noqa: BLE001 -- raised below, unless another one says more
+            if failure is None or not isinstance(error, EXPECTED):
+                failure = error
+        finally:
+            free.release()
 
     async with asyncio.TaskGroup() as tasks:
-        for _ in range(min(workers, len(items))):
-            tasks.create_task(worker())
+        for item in items:
+            await free.acquire()
+            tasks.create_task(attempt(item))
+            await pause_after_start()
     if failure is not None:
         raise failure
