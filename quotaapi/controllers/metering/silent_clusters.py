@@ -17,20 +17,22 @@ If no server was running when a cluster's time was up, `backdating` applies the 
 import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from contextlib import suppress
 from datetime import datetime, timedelta
-from functools import partial
 from typing import Final
 
+from admission.attributes import UpdateAttributes
 from admission.enforcement.heartbeats import Heartbeat, Sender
-from apis.garden.storage_keys import heartbeats_prefix
+from admission.interface import ObjectWrite
+from apis.garden.storage_keys import heartbeats_prefix, split_object_key
 from apis.garden.v1beta1.metering.heartbeat import TIMEOUT_SECONDS
 from apis.garden.v1beta1.metering.silence import STOP_AFTER, STOPPABLE_INDEX
 from apis.garden.v1beta1.register import QUOTA_CLAIM
 from apis.meta.storage.record import Record
-from apis.meta.values import Object
-from quotaapi.apiserver.registry.store import Store
-from quotaapi.controllers.runtime.context import ControllerContext, controller_user
+from apis.meta.storage.transaction import TransactionConflict
+from quotaapi.apiserver.registry.metadata import set_managed_fields
+from quotaapi.apiserver.registry.store_options import StoreOptions
+from quotaapi.controllers.runtime.context import WRITE_OPTIONS, ControllerContext, controller_user
 from quotaapi.controllers.runtime.controller import Controller, for_each
 from quotaapi.kube.controller_loop import Again
 
@@ -98,21 +100,18 @@ def due_by(context: ControllerContext, time: datetime) -> list[Heartbeat]:
 async def stop_spending(context: ControllerContext, last: Heartbeat) -> None:
     """Stops the claims of a heartbeat's sender, unless it is heard again. Raises StatusError and storage errors."""
     sender = last.sender
-    # A webhook's pods may be switched off too, or be waiting for this server. So no admission plugin is asked.
-    options = replace(context.stores[QUOTA_CLAIM.plural].options, mutate=_admit, validate=_admit)
-    unchecked = replace(context, stores={QUOTA_CLAIM.plural: Store(options)})
-
     # If this replica's cache lags, every cluster looks silent.
     newest = await context.reader.get(sender.key)
     if not newest or Heartbeat.of_record(newest).heard != last.heard:
         return
     # Keeping the records would hold every claim in memory twice by the end.
     versions = {claim.key: claim.resource_version for claim in _running(context, sender)}
+    store = context.stores[QUOTA_CLAIM.plural].options
 
     async def stop(key: str) -> None:
         stored = await context.get(sender.key)
         if stored and (stored == newest or Heartbeat.of_record(stored).heard == last.heard):
-            await unchecked.patch(_USER, key, partial(_stopped, versions[key]), "status")
+            await context.run_write(_stop_claim(store, key, versions[key]))
 
     if versions:
         await for_each(versions, stop)
@@ -123,11 +122,25 @@ def _running(context: ControllerContext, sender: Sender, limit: int = 0) -> Sequ
     return context.reader.by_index(QUOTA_CLAIM.plural, STOPPABLE_INDEX, f"{sender.meter}/{sender.cluster}", limit=limit)
 
 
-def _stopped(seen_version: int, claim: Object) -> Object:
-    if claim["metadata"]["resourceVersion"] != str(seen_version):
-        return claim  # The meter may be back.
-    return {**claim, "status": {**claim["status"], "running": {}}}
+async def _stop_claim(store: StoreOptions, key: str, seen_version: int) -> None:
+    """Clears a claim's `status.running`. A claim that has changed is left alone, because its meter may be back.
 
-
-async def _admit(_attributes: object) -> None:
-    return None
+    This goes straight to quota admission. A webhook's pods may be switched off too, or be waiting for this server.
+    And validating every claim again would make the start of a large hub much longer.
+    """
+    _, namespace, name = split_object_key(key)
+    async with store.transactor.lock_object(key):
+        record = await store.newest(key)
+        if record is None or record.resource_version != seen_version:
+            return
+        old = record.object()
+        new = record.object()
+        new["status"]["running"] = {}
+        QUOTA_CLAIM.defaults(new)
+        entries = store.managed_fields.updated(
+            new, old, manager=WRITE_OPTIONS.field_manager, timestamp=store.timestamp(), subresource="status"
+        )
+        set_managed_fields(new["metadata"], entries)
+        attributes = UpdateAttributes(QUOTA_CLAIM, namespace, name, _USER, new, old, subresource="status")
+        with suppress(TransactionConflict):
+            await store.final_admission.admit(ObjectWrite(attributes, key, record))

@@ -13,7 +13,7 @@ import pytest
 
 from admission.enforcement.gaps import Gap
 from admission.enforcement.heartbeats import Progress, Sender
-from admission.interface import FencingToken
+from admission.interface import FencingToken, ObjectWrite
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
@@ -211,6 +211,21 @@ async def test_a_meter_that_is_back_just_in_time_keeps_its_claim_running(world: 
     assert await billed(world) == 15
 
 
+async def test_a_stopped_claim_is_stored_as_if_its_status_had_been_patched(world: World) -> None:
+    await run_object(world, "patched", EAST)
+    world.now = minute(10)
+    await report_running(world, "patched", running={})
+    (last,) = due_by(world.leader(), world.now)
+
+    await stop_spending(world.leader(), last)
+
+    claims = world.registry.served["quotaclaims"]
+    stopped, patched = [await claims.get("garden-dev", name) for name in ("web", "patched")]
+    assert stopped.header == patched.header
+    assert stopped.object()["status"] == patched.object()["status"]
+    assert stopped.object()["metadata"]["managedFields"] == patched.object()["metadata"]["managedFields"]
+
+
 async def test_no_admission_webhook_is_asked(world: World) -> None:
     webhook = AsyncMock(side_effect=ConnectionError)
     claims = Store(replace(world.leader().stores["quotaclaims"].options, mutate=webhook, validate=webhook))
@@ -323,7 +338,7 @@ class Morning:
     async def _start(self, world: World) -> float:
         began = loop_time()
         cpu = asyncio.Lock()
-        write = ControllerContext.patch
+        admit = FencedAdmission.admit
 
         def is_away() -> bool:
             return int(loop_time() - began) in self.outage
@@ -333,17 +348,17 @@ class Morning:
                 raise Unavailable("etcd is away")
             return await request(*arguments)
 
-        async def write_slowly(context: ControllerContext, user: object, key: str, *arguments: object) -> None:
+        async def write_slowly(admission: FencedAdmission, write: ObjectWrite) -> None:
             async with cpu:
                 await asyncio.sleep(self.seconds_per_pod)
-                if key.rpartition("/")[2] in self.unwritable:
+                if write.attributes.name in self.unwritable:
                     raise ValueError("this claim is damaged")
-                await ask_etcd(write, context, user, key, *arguments)
+                await ask_etcd(admit, admission, write)
 
         server = a_server(world, NIGHT)
         reader = world.registry.reader
         with (
-            patch.object(ControllerContext, "patch", write_slowly),
+            patch.object(FencedAdmission, "admit", write_slowly),
             patch.object(reader, "current_version", partial(ask_etcd, reader.current_version)),
         ):
             async with asyncio.TaskGroup() as tasks:
