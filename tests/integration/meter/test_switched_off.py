@@ -16,6 +16,7 @@ import pytest
 from apis.meta.values import Object
 from quotaapi.__main__ import main
 from quotaapi.cli.doctor.state import CACHE_CHECK, STARTUP_CHECK
+from quotaapi.controllers.metering.backdating import MAX_STALLED_SECONDS
 from quotaapi.kube.api_client import KubeClient
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.filling import call, expire_leases
@@ -226,6 +227,29 @@ async def test_two_servers_start_together_and_one_is_killed(scene: Scene, tmp_pa
     await asyncio.to_thread(scene.server.start)
 
     await check_the_morning(scene, pod_minutes=10)
+
+
+@pytest.mark.exhaustive
+@pytest.mark.timeout(600)
+async def test_etcd_is_away_for_over_a_minute_in_the_morning(
+    scene: Scene, tmp_path: Path, own_etcd: EtcdProcess
+) -> None:
+    await asyncio.to_thread(scene.server.stop)
+    scene.set_time(NIGHT)
+    program = ("-m", "tests.helpers.server.stuck_backdating", *scene.clock.program()[2:])
+    first = ServerProcess(tmp_path / "first", etcd_servers=own_etcd.endpoint, program=program)
+    first.launch()
+    try:
+        await until((tmp_path / "stuck").exists)
+        own_etcd.kill()
+        await asyncio.sleep(MAX_STALLED_SECONDS + 5)
+        await asyncio.to_thread(own_etcd.start)
+        await asyncio.to_thread(first.wait_ready, 2 * MAX_STALLED_SECONDS)
+    finally:
+        first.stop()
+    await asyncio.to_thread(scene.server.start)
+
+    assert await scene.billed_minutes() == (10, NIGHT)
 
 
 async def test_neither_an_outage_of_etcd_nor_a_rolling_restart_is_a_night(
