@@ -109,7 +109,7 @@ importMode: false
 backup:
   # Name of an existing PersistentVolumeClaim in which to store etcd snapshots. If empty, no backups are made.
   claim: ""
-  # When to take a snapshot, in cron format.
+  # When to take a snapshot, in cron format. Leave enough time for each run, because the next one replaces it.
   schedule: "17 */6 * * *"
   # Number of snapshots to keep.
   keep: 28
@@ -160,8 +160,8 @@ apiServerPorts: [443, 6443]
 # Ports on which the NetworkPolicy allows the servers to reach the pods of admission webhooks. Gatekeeper uses 8443, Kyverno 9443.
 webhookPorts: [443, 8443, 9443]
 
-# Run `quotaapi verify` every four minutes to check that the recorded usage is correct.
-verify: true
+# [Verify usage and spending](docs/tasks/verify.md#verify-continuously) every four minutes. Otherwise, the CronJob is suspended.
+verify: false
 
 meter:
   # Run [the meter](docs/tasks/meter.md), which counts this cluster's pods and other objects against quotas.

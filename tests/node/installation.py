@@ -35,7 +35,7 @@ def install(node: Node) -> None:
     with TemporaryDirectory() as folder:
         chart = package_chart(Path(folder), Path(folder), "quotaapi")
         command = example("docs/tasks/install.md", "install").replace("hack/helm-chart", str(chart))
-        node.shell(f"{command.strip()} --set {values}")
+        node.shell(f"{command.strip()} --set verify=true,{values}")
     node.shell(example("docs/tasks/ui.md", "enable-page"))
 
 

@@ -1,6 +1,8 @@
 """A Kubernetes cluster of one node whose pods really run. node.sh explains how it is kept apart from the host."""
 
+import shlex
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -52,7 +54,8 @@ class Node:
 
     def shell(self, script: str, *, cwd: Path = ROOT) -> str:
         """Runs commands that must all succeed, such as an example from a guide."""
-        return self.run("bash", "-euo", "pipefail", "-c", script, cwd=cwd)
+        command = f'quotaapi() {{ {shlex.quote(sys.executable)} -m quotaapi "$@"; }}'
+        return self.run("bash", "-euo", "pipefail", "-c", f"{command}\n{script}", cwd=cwd)
 
     def kubectl(self, *arguments: str) -> str:
         return self.run("kubectl", *arguments)

@@ -21,14 +21,7 @@ UPGRADE = ("helm", "upgrade", "quotaapi", "hack/helm-chart", OURS, "--reset-then
 
 
 def until_repaired(node: Node) -> None:
-    """Waits until there is no error. A scheduled verification may have failed during the outage."""
-
-    def remaining() -> str:
-        if "--from=cronjob/quotaapi-verify" in (finding := first_error(node)):
-            follow(node, finding)
-        return finding
-
-    until(remaining, "")
+    until(lambda: first_error(node), "")
 
 
 def test_dead_meters_are_found_despite_the_emergency_switch_and_leave_a_gap(node: Node, team: Team) -> None:

@@ -36,6 +36,7 @@ GAP_SECONDS = 90
 """Usage that is wrong for longer than this counts as a gap in the bill."""
 GUIDE = "docs/tasks/switch-off.md"
 NIGHT_SECONDS = 14 * 60
+NIGHTLY_JOBS = ("quotaapi-register", "quotaapi-backup")
 BILLED_SECONDS = 11 * 60
 """The longest time for which the pods of a silent cluster may be billed."""
 
@@ -256,25 +257,49 @@ def switched_off(node: Node) -> Iterator[None]:
         node.kubectl("drain", *WORKERS, ours, "--delete-emptydir-data", TIMEOUT)
         for worker in WORKERS:
             kill(node, worker)
+        node.kubectl("delete", "nodes", *WORKERS)
         yield
     finally:
         for worker in WORKERS:
             boot(node, worker)
-        node.shell(example(GUIDE, "switch-on"))
+        report(node.shell(example(GUIDE, "switch-on")))
 
 
-def replace_pods(team: Team, count: int) -> None:
-    """Deletes the pods of the team's Deployment, and waits until their replacements are running."""
-    team.node.kubectl("delete", team.namespace, "pods", "--all", TIMEOUT)
-
-    def running_after_a_retry() -> dict[str, int]:
-        # A change ends the backoff of a ReplicaSet that has been refused all night.
-        team.node.kubectl("annotate", team.namespace, "replicasets", "--all", "--overwrite", f"woken={now()}")
-        return running_services(team)
-
-    until(running_after_a_retry, {"work": count})
+def reschedule(node: Node, cron_job: str, schedule: str) -> None:
+    patch = codec.encode({"spec": {"schedule": schedule}}).decode()
+    node.kubectl("patch", OURS, "cronjob", cron_job, "--field-manager=helm", f"--patch={patch}")
 
 
+@pytest.fixture
+def restored_schedules(node: Node) -> Iterator[None]:
+    schedules = {name: node.get(OURS, "cronjob", name)["spec"]["schedule"] for name in NIGHTLY_JOBS}
+    yield
+    for name, schedule in schedules.items():
+        reschedule(node, name, schedule)
+
+
+def spend_the_night(node: Node) -> None:
+    """Lets the renewal and the backup fall due twice early in the night, and then not for an hour."""
+    second_run = int(now() // 60) + 2  # In minutes since 1970, as in the names of Jobs.
+    minutes = ",".join(str(time.localtime(run * 60).tm_min) for run in (second_run - 1, second_run))
+    for name in NIGHTLY_JOBS:
+        reschedule(node, name, f"{minutes} * * * *")
+    time.sleep(NIGHT_SECONDS)
+    for name in NIGHTLY_JOBS:
+        waiting = node.get(OURS, "cronjob", name)["status"]["active"]
+        assert [job["name"] for job in waiting] == [f"{name}-{second_run}"], "the first run must not block the second"
+
+
+def succeeded_since(node: Node, since: float) -> set[str]:
+    """Returns the CronJobs that have succeeded after a Unix time."""
+    return {
+        cron_job["metadata"]["name"]
+        for cron_job in node.items("cronjobs", OURS)
+        if (latest := cron_job["status"].get("lastSuccessfulTime")) and parse_rfc3339(latest).timestamp() > since
+    }
+
+
+@pytest.mark.usefixtures("restored_schedules")
 @pytest.mark.timeout(2700)
 def test_all_workers_are_switched_off_for_a_night(node: Node, team: Team) -> None:
     team.limit({"pods": "3"})
@@ -289,8 +314,12 @@ def test_all_workers_are_switched_off_for_a_night(node: Node, team: Team) -> Non
     evening = now()
     before = billed_seconds("pods", "3")
     with switched_off(node):
-        time.sleep(NIGHT_SECONDS)
-    wait_until_whole(node)
+        spend_the_night(node)
+    (replica_set,) = node.items("replicasets", team.namespace)  # A restart would have added another one.
+    assert replica_set["status"]["replicas"] == 3
+    until(lambda: running_services(team), {"work": 3})
+    until(lambda: succeeded_since(node, evening + NIGHT_SECONDS), {*NIGHTLY_JOBS, "quotaapi-verify"})
+    assert first_error(node) == ""
     until(lambda: bool(gaps_since(team, evening)))
 
     silence = max(end - start for start, end in gaps_since(team, evening))
@@ -302,7 +331,6 @@ def test_all_workers_are_switched_off_for_a_night(node: Node, team: Team) -> Non
     assert silence >= NIGHT_SECONDS
     assert 9 * 60 <= billed <= awake + BILLED_SECONDS
 
-    replace_pods(team, 3)
     until(team.used, {"pods": "3"})
     _, *rows = node.shell(example(GUIDE, "running-since").replace("vision", team.name)).splitlines()
     assert [parse_rfc3339(row.split()[1]).timestamp() > evening + NIGHT_SECONDS for row in rows] == [True] * 3

@@ -56,10 +56,11 @@ def remove_workers(node: Node) -> None:
 
 
 def _install_for_production(node: Node) -> None:
-    """Follows the guide, but with the action Deny, and without monitoring or an Ingress."""
+    """Follows the guide, but with the action Deny and verification, and without monitoring or an Ingress."""
     values = yaml.safe_load(example("docs/tasks/chart.md", "production"))
     del values["image"], values["monitoring"], values["ui"]["ingress"]
     values["meter"]["action"] = "Deny"
+    values["verify"] = True
     values["clients"] = [{"ipBlock": {"cidr": "10.250.0.1/32"}}]
     install = example("docs/tasks/install.md", "install").split()
     node.run(*install, "--values=-", TIMEOUT, stdin=yaml.safe_dump(values))

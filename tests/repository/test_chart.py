@@ -122,7 +122,7 @@ def test_every_job_has_a_deadline_and_no_pod_gets_the_key_of_etcds_ca() -> None:
     jobs = [o["spec"].get("jobTemplate", o) for (kind, _), o in objects.items() if "Job" in kind]
     secrets = [v.get("secret", {}) for pod in pods_of(objects) for v in pod.get("volumes", [])]
     keys = {i["key"] for s in secrets if s.get("secretName") == ETCD[1] for i in s["items"]}
-    assert ["activeDeadlineSeconds" in job["spec"] for job in jobs] == [True] * 6
+    assert ["activeDeadlineSeconds" in job["spec"] | job["spec"]["template"]["spec"] for job in jobs] == [True] * 6
     assert keys == {"ca.crt", "tls.crt", "tls.key"}
 
 
@@ -277,6 +277,20 @@ def test_etcd_gets_the_given_quota_and_volume() -> None:
     assert {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(8 << 30)} in container["env"]
     assert container["resources"]["limits"] == {"memory": "9Gi"}
     assert spec["volumeClaimTemplates"][0]["spec"]["resources"]["requests"] == {"storage": "40Gi"}
+
+
+@pytest.mark.parametrize("name", ["quotaapi-register", "quotaapi-backup"])
+def test_a_scheduled_job_waits_for_a_node_until_the_next_one_replaces_it(name: str) -> None:
+    cron_job = rendered(EVERYTHING)["CronJob", name]["spec"]
+
+    assert cron_job["concurrencyPolicy"] == "Replace"
+    assert "startingDeadlineSeconds" not in cron_job
+    assert "activeDeadlineSeconds" not in cron_job["jobTemplate"]["spec"]
+
+
+def test_the_verification_is_suspended_by_default() -> None:
+    for values, is_suspended in (({}, True), ({"verify": True}, False)):
+        assert rendered(values)["CronJob", "quotaapi-verify"]["spec"]["suspend"] is is_suspended
 
 
 def test_the_verification_gets_the_memory_limit_of_a_server() -> None:

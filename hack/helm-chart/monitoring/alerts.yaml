@@ -230,15 +230,28 @@ groups:
     annotations:
       summary: The clock of a replica of quotaapi, or of kube-apiserver, is or was wrong.
   - alert: QuotaapiVerificationFailed
-    # kube-state-metrics has this metric, of the CronJob that runs `quotaapi verify`. A single failed pod doesn't count,
-    # because the Job tries again if etcd was unavailable.
-    expr: max by (namespace, job_name) (kube_job_failed{job_name=~"quotaapi-verify.*", condition="true"}) > 0
+    # kube-state-metrics has these metrics. Only wrong totals fail the Job with the reason PodFailurePolicy, which it
+    # reports as an empty reason. A Job that couldn't run has exceeded its deadline or its backoff limit instead.
+    expr: |
+      max by (namespace, job_name) (kube_job_failed{job_name=~"quotaapi-verify.*", condition="true"}) > 0
+        and on (namespace, job_name) kube_job_status_failed{reason=~"|PodFailurePolicy"} > 0
     labels:
       severity: critical
     annotations:
-      summary: >-
-        Job {{ $labels.namespace }}/{{ $labels.job_name }} has failed. `quotaapi verify` found incorrect usage, or could not
-        read etcd's history; see the Job's log for details.
+      summary: Job {{ $labels.namespace }}/{{ $labels.job_name }} found wrong totals of usage or spending. Its log has the details.
+  - alert: QuotaapiCronJobFailing
+    # This includes Jobs that never start. The time of the last success is absent until a run has succeeded.
+    expr: |
+      max by (namespace, cronjob) (
+        kube_cronjob_status_last_schedule_time{cronjob=~"quotaapi-(register|verify)"}
+          unless kube_cronjob_status_last_schedule_time <= kube_cronjob_status_last_successful_time
+          unless kube_cronjob_spec_suspend == 1
+      )
+    for: 1h
+    labels:
+      severity: warning
+    annotations:
+      summary: CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} was due over an hour ago, and has not succeeded since.
   - alert: QuotaapiOrphanedObjects
     expr: max by (job) (quotaapi_orphaned_objects) > 0
     for: 15m

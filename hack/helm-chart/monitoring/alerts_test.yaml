@@ -363,6 +363,22 @@ tests:
     values: 1x20
   - series: 'kube_job_failed{namespace="quotaapi", job_name="quotaapi-verify-29500000", condition="true"}'
     values: '_x10 1x60'
+  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-verify-29500000"}'
+    values: '0x9 1x60'
+  - series: 'kube_job_failed{namespace="quotaapi", job_name="quotaapi-verify-night", condition="true"}'
+    values: 1x70
+  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-verify-night", reason="DeadlineExceeded"}'
+    values: 1x70
+  - series: 'kube_job_failed{namespace="quotaapi", job_name="quotaapi-verify-restore", condition="true"}'
+    values: 1x70
+  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-verify-restore", reason="BackoffLimitExceeded"}'
+    values: 1x70
+  - series: 'kube_job_failed{namespace="quotaapi", job_name="quotaapi-verify-no-pod", condition="true"}'
+    values: 1x70
+  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="quotaapi-verify-no-pod"}'
+    values: 0x70
+  - series: 'kube_job_status_failed{namespace="quotaapi", job_name="another"}'
+    values: 1x70
   - series: 'kube_job_failed{namespace="quotaapi", job_name="another", condition="true"}'
     values: '1x70'
   alert_rule_test:
@@ -383,9 +399,37 @@ tests:
     exp_alerts:
     - exp_labels: {severity: critical, namespace: quotaapi, job_name: quotaapi-verify-29500000}
       exp_annotations:
-        summary: >-
-          Job quotaapi/quotaapi-verify-29500000 has failed. `quotaapi verify` found incorrect usage, or could not read etcd's
-          history; see the Job's log for details.
+        summary: Job quotaapi/quotaapi-verify-29500000 found wrong totals of usage or spending. Its log has the details.
+
+- name: renewals and verifications catch up, never start, keep failing, or are suspended
+  interval: 1m
+  input_series:
+  - series: 'kube_cronjob_status_last_schedule_time{namespace="late", cronjob="quotaapi-register"}'
+    values: 100x70
+  - series: 'kube_cronjob_status_last_successful_time{namespace="late", cronjob="quotaapi-register"}'
+    values: '50x30 110x40'
+  - series: 'kube_cronjob_status_last_schedule_time{namespace="never", cronjob="quotaapi-register"}'
+    values: 100x70
+  - series: 'kube_cronjob_status_last_schedule_time{namespace="failing", cronjob="quotaapi-verify"}'
+    values: 100+60x70
+  - series: 'kube_cronjob_status_last_successful_time{namespace="failing", cronjob="quotaapi-verify"}'
+    values: 50x70
+  - series: 'kube_cronjob_spec_suspend{namespace="failing", cronjob="quotaapi-verify"}'
+    values: 0x70
+  - series: 'kube_cronjob_status_last_schedule_time{namespace="suspended", cronjob="quotaapi-verify"}'
+    values: 100x70
+  - series: 'kube_cronjob_spec_suspend{namespace="suspended", cronjob="quotaapi-verify"}'
+    values: 1x70
+  alert_rule_test:
+  - eval_time: 65m
+    alertname: QuotaapiCronJobFailing
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: never, cronjob: quotaapi-register}
+      exp_annotations:
+        summary: CronJob never/quotaapi-register was due over an hour ago, and has not succeeded since.
+    - exp_labels: {severity: warning, namespace: failing, cronjob: quotaapi-verify}
+      exp_annotations:
+        summary: CronJob failing/quotaapi-verify was due over an hour ago, and has not succeeded since.
 
 - name: a ledger is ahead of the clock of a replica
   interval: 1m

@@ -11,18 +11,21 @@ spec:
   {{- if .Values.importMode }}
   suspend: true
   {{- end }}
-  concurrencyPolicy: Forbid
+  # A Job waits for a node for as long as it takes, so one that can never start must give way to the next.
+  concurrencyPolicy: Replace
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 1
   jobTemplate:
     spec:
-      activeDeadlineSeconds: 1800
-      backoffLimit: 2
+      # These retries span ten minutes. When a cluster is switched on, the pod starts before etcd does.
+      backoffLimit: 6
       template:
         metadata:
           {{- include "quotaapi.podMetadata" (list $ $.Values.jobs "quotaapi-backup") | nindent 10 }}
         spec:
           restartPolicy: Never
+          # Unlike a Job's deadline, this one doesn't run while there is no node, so a night only delays the backup.
+          activeDeadlineSeconds: 1800
           automountServiceAccountToken: false
           containers:
           - name: backup

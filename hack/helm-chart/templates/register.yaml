@@ -1,14 +1,14 @@
-{{- /* The spec of a Job that runs `quotaapi register`. Takes the root context, and the seconds to wait for a server. */}}
-{{- define "quotaapi.registerJob" -}}
+{{- /* The pod template of a Job that runs `quotaapi register`. Takes the root context, and the seconds to wait for a server. */}}
+{{- define "quotaapi.registerPod" -}}
 {{- $root := index . 0 }}
 {{- $wait := index . 1 -}}
-backoffLimit: 3
-activeDeadlineSeconds: {{ add $wait 600 }}
 template:
   metadata:
     {{- include "quotaapi.podMetadata" (list $root $root.Values.jobs "quotaapi-register") | nindent 4 }}
   spec:
     restartPolicy: Never
+    # Unlike a Job's deadline, this one doesn't run while there is no node, so a night only delays the renewal.
+    activeDeadlineSeconds: {{ add $wait 600 }}
     serviceAccountName: quotaapi-register
     containers:
     - name: register
@@ -25,18 +25,20 @@ template:
 
 {{- if not .Values.hub.url }}
 {{- $wait := or .Values.importMode (not .Values.replicas) | ternary 0 3600 }}
-{{- $spec := include "quotaapi.registerJob" (list $ $wait) -}}
+{{- $template := include "quotaapi.registerPod" (list $ $wait) -}}
 # Issues the certificates, and creates the APIService once a server is ready. This can't be a post-install hook,
 # because `--wait` first waits for the meter, which needs the API.
 apiVersion: batch/v1
 kind: Job
 metadata:
   # A Job can't be changed, so each upgrade replaces it.
-  name: quotaapi-register-{{ print .Release.Revision $spec | sha256sum | trunc 7 }}
+  name: quotaapi-register-{{ print .Release.Revision $template | sha256sum | trunc 7 }}
   namespace: {{ .Release.Namespace }}
   {{- include "quotaapi.labels" (list $ (dict "app.kubernetes.io/name" "quotaapi-register")) | nindent 2 }}
 spec:
-  {{- $spec | nindent 2 }}
+  backoffLimit: 3
+  activeDeadlineSeconds: {{ add $wait 600 }}
+  {{- $template | nindent 2 }}
 ---
 # Renews the certificates a month before they expire, so that the servers need no right to write Secrets.
 apiVersion: batch/v1
@@ -47,12 +49,15 @@ metadata:
   {{- include "quotaapi.labels" (list $) | nindent 2 }}
 spec:
   schedule: "23 4 * * *"
-  concurrencyPolicy: Forbid
+  # A Job waits for a node for as long as it takes, so one that can never start must give way to the next.
+  concurrencyPolicy: Replace
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 1
   jobTemplate:
     spec:
-      {{- include "quotaapi.registerJob" (list $ 0) | nindent 6 }}
+      # These retries span ten minutes. When a cluster is switched on, the pod may start before the network works.
+      backoffLimit: 6
+      {{- include "quotaapi.registerPod" (list $ 0) | nindent 6 }}
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -1,5 +1,5 @@
-{{- if and .Values.verify (not .Values.importMode) (not .Values.hub.url) }}
-# Checks all balances at every revision (docs/tasks/verify.md). There is an alert for failed jobs.
+{{- if not (or .Values.importMode .Values.hub.url) }}
+# Checks all balances at every revision (docs/tasks/verify.md). While it is suspended, you can still start Jobs from it.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -9,11 +9,13 @@ metadata:
 spec:
   # The servers compact revisions that are older than five minutes.
   schedule: "*/4 * * * *"
+  suspend: {{ not .Values.verify }}
   concurrencyPolicy: Forbid
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 1
   jobTemplate:
     spec:
+      # A Job that gets no node fails, and the next one takes its place at once. So one is always waiting for the morning.
       activeDeadlineSeconds: 600
       # The alert ends together with the failed job.
       ttlSecondsAfterFinished: 3600

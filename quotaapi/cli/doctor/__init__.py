@@ -16,5 +16,6 @@ which the components depend on each other, and a check that depends on a broken 
     device_checks    GPUs and other devices that teams could use for free
     workload_checks  the teams' workloads that lack pods
     dependencies     finds the namespaces that quotaapi depends on
+    waking           makes waiting workloads retry, which is the only change that the command can make
     command          orders the checks, and prints the result
 """

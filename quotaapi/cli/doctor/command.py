@@ -18,17 +18,18 @@ from quotaapi.cli.doctor import (
     storage_checks,
     workload_checks,
 )
-from quotaapi.cli.doctor.findings import NEEDS_API, Finding, Severity
+from quotaapi.cli.doctor.findings import NEEDS_API, TAKING_EFFECT, Finding, Severity
 from quotaapi.cli.doctor.state import ClusterState, read_state
+from quotaapi.cli.doctor.waking import wake_workloads
 from quotaapi.cli.parser import CommandParser
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
 
 _DESCRIPTION: Final = (
-    "Check quotaapi's installation in a cluster, and say how to fix any problems. This changes nothing, and works "
-    "even if quotaapi is down. Exit codes: 0, no errors, although there may be warnings; 1, errors were found; "
-    "2, the cluster can't be read."
+    "Check quotaapi's installation in a cluster, and say how to fix any problems. This works even if quotaapi is "
+    "down, and changes nothing unless you pass --wake. Exit codes: 0, no errors, although there may be warnings; "
+    "1, errors were found; 2, the cluster can't be read."
 )
 
 _Check = Callable[[ClusterState], Iterable[Finding]]
@@ -85,6 +86,12 @@ MEMBER_CHECKS: Final[Mapping[str, _Check]] = {
 def run(arguments: Sequence[str]) -> int:
     """Runs the command, and returns its exit code."""
     parser = CommandParser("quotaapi doctor", description=_DESCRIPTION)
+    parser.add_argument(
+        "--wake",
+        action="store_true",
+        help="after an outage, first wait for quotaapi to recover, and make the workloads that lack pods retry; "
+        "this annotates their controllers, and restarts no pod",
+    )
     add_connection_flags(parser)
     options = parser.parse_args(arguments)
     try:
@@ -99,14 +106,25 @@ def run(arguments: Sequence[str]) -> int:
 async def _read(options: argparse.Namespace) -> ClusterState:
     client = await KubeClient.connect(kubeconfig_of(options), time.monotonic, overrides=overrides_of(options))
     try:
+        if options.wake:
+            return await wake_workloads(client, _is_recovering)
         return await read_state(client)
     finally:
         await client.close()
 
 
+def _checks_for(state: ClusterState) -> Mapping[str, _Check]:
+    return MEMBER_CHECKS if state.hub else CHECKS
+
+
+def _is_recovering(state: ClusterState) -> bool:
+    findings = (finding for check in _checks_for(state).values() for finding in check(state))
+    return any(finding.severity is Severity.ERROR or finding.reason == TAKING_EFFECT for finding in findings)
+
+
 def _report(state: ClusterState, context: str) -> int:
     """Prints the errors, the warnings, the skipped checks and the passed checks, and returns the exit code."""
-    checks = MEMBER_CHECKS if state.hub else CHECKS
+    checks = _checks_for(state)
     found = [(title, finding) for title, check in checks.items() for finding in check(state)]
     for severity in Severity:
         for title, finding in found:

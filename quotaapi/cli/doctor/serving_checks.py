@@ -2,11 +2,14 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from datetime import timedelta
 from typing import Final
 
 from apis.garden.v1beta1.metering.meter import OBSERVE
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, NO_HEARTBEAT, is_emergency, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import entries_of
+from apis.kubernetes.pods import node_of
+from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import at, find_condition, is_condition_true, owners_of, text_at
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, Severity, error, skipped, warning
@@ -26,6 +29,7 @@ from quotaapi.cli.doctor.storage_checks import is_storage_down
 
 _REGISTER: Final = "quotaapi-register"
 _VERIFY: Final = "quotaapi-verify"
+_LONGEST_START: Final = timedelta(minutes=10)
 _METER_HOOKS: Final = ("quotaapi-check-meters", "quotaapi-install-meters")
 _REGISTER_AGAIN: Final = (
     'Get a new one with `quotaapi register`: see docs/tasks/stand-alone.md, "Add the server to a cluster".'
@@ -194,6 +198,15 @@ def check_jobs(state: ClusterState) -> Iterator[Finding]:
         elif (failure := _failure_of(pods)) and not is_condition_true(job, "Complete"):
             problem = f"The Job {name} is retrying after a failure: {failure}"
             yield warning("JobRetrying", problem, "Run this command again in a few minutes.")
+        elif _is_overdue(state, job) and not any(map(node_of, pods)):
+            problem = f"The Job {name} can't start. It has no pod on any node."
+            remedy = "Look for a policy that refuses its pod, or holds it back:"
+            yield error("JobNotStarted", problem, remedy, f"{state.kubectl} events --for=job/{name}")
+
+
+def _is_overdue(state: ClusterState, job: Object) -> bool:
+    age = state.now - parse_rfc3339(job["metadata"]["creationTimestamp"])
+    return age > _LONGEST_START and not is_condition_true(job, "Complete")
 
 
 def _failure_of(pods: list[Object]) -> str:
@@ -215,7 +228,9 @@ def _failed_job(state: ClusterState, job: Object, pods: list[Object]) -> Finding
         )
         return error("JobFailed", problem, f"Correct {suspects}, and repeat `helm upgrade --install`.")
     if component in state.workloads:
-        return error("JobFailed", problem, "Once the cause is gone, run it again:", delete, run_now(state, component))
+        # A verification that couldn't run doesn't mean that anything is broken.
+        finding = warning if component == _VERIFY else error
+        return finding("JobFailed", problem, "Once the cause is gone, run it again:", delete, run_now(state, component))
     return error("JobFailed", problem, "Once the cause is gone, delete it:", delete)
 
 

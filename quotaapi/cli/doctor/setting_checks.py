@@ -17,7 +17,7 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.cli.doctor.dependencies import critical_daemon_sets, dependencies, intercepts
-from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, Finding, error, skipped, warning
+from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, TAKING_EFFECT, Finding, error, skipped, warning
 from quotaapi.cli.doctor.serving_checks import is_meter_down
 from quotaapi.cli.doctor.state import DELETION_POLICY, METER, SERVERS, ClusterState
 
@@ -51,7 +51,7 @@ def check_meters(state: ClusterState) -> Iterator[Finding]:
     if changed := [meter["metadata"]["name"] for meter in state.meters if _is_taking_effect(state, meter)]:
         problem = f"These Meters are still taking effect: {some_names(changed)}."
         command = "kubectl wait meters --all --for=condition=Ready --timeout=2m"
-        yield warning("MeterTakingEffect", problem, "Wait for them:", command)
+        yield warning(TAKING_EFFECT, problem, "Wait for them:", command)
     for meter in state.meters:
         name = meter["metadata"]["name"]
         ready = ready_condition(meter.get("status"))

@@ -26,7 +26,7 @@ def check_workloads(state: ClusterState) -> Iterator[Finding]:
     for backoff in retries.admitted:
         by_namespace[own_namespace(backoff.controller)].append(backoff)
     if by_namespace:
-        names = some_names(set(map(_name, retries.admitted)))
+        names = some_names(set(map(workload_name, retries.admitted)))
         yield warning(
             "WorkloadsInBackoff",
             f"These workloads lack pods that were refused earlier, but would be admitted now: {names}.",
@@ -34,13 +34,13 @@ def check_workloads(state: ClusterState) -> Iterator[Finding]:
             *(wake_command(namespace, backoffs) for namespace, backoffs in by_namespace.items()),
         )
     if retries.over_quota:
-        names = some_names(set(map(_name, retries.over_quota)))
+        names = some_names(set(map(workload_name, retries.over_quota)))
         problem = f"These workloads lack pods because of a limit or a budget: {names}."
         yield warning("WorkloadsOverQuota", problem, "For the details, see `kubectl quota why`.")
     for backoff, reason in retries.refused:
         yield warning(
             "WorkloadRefused",
-            f"The meter refuses the pods of {_name(backoff)}: {_one_line(reason)}.",
+            f"The meter refuses the pods of {workload_name(backoff)}: {_one_line(reason)}.",
             "Once that is fixed, make its controller retry:",
             wake_command(own_namespace(backoff.controller), [backoff]),
         )
@@ -48,7 +48,8 @@ def check_workloads(state: ClusterState) -> Iterator[Finding]:
         yield skipped(f"Not all workloads were checked: {_one_line(retries.error)}.")
 
 
-def _name(backoff: Backoff) -> str:
+def workload_name(backoff: Backoff) -> str:
+    """Returns a name such as `Deployment/web in shop`, which is safe to print."""
     return f"{_one_line(backoff.title)} in {own_namespace(backoff.controller)}"
 
 

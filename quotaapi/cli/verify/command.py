@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import sys
+import traceback
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict
@@ -35,7 +36,11 @@ DESCRIPTION = (
 def run(arguments: Sequence[str]) -> int:
     """Runs the command, and returns its exit code."""
     options = _parse(arguments)
-    return asyncio.run(_run(options))
+    try:
+        return asyncio.run(_run(options))
+    except Exception:  # noqa: BLE001 -- Python would exit with 1, which means that totals are wrong.
+        traceback.print_exc()
+        return 2
 
 
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:

@@ -13,18 +13,20 @@ from typing import Final, NamedTuple
 
 from apis.kubernetes.pods import is_pod_ready
 from apis.kubernetes.workloads import has_job_finished
+from apis.meta.clock import utc_now
 from apis.meta.unstructured import at, controller_of, is_terminating, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.plugin.why import workloads
 from quotaapi.console.plugin.why.lookup import POD_TYPE, VOLUME_CLAIM_TYPE, ResourceType
 from quotaapi.console.plugin.why.manifest import name_of, title_of
 from quotaapi.console.plugin.why.workloads import number_at
-from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.listing import list_all
 from quotaapi.kube.objects import find
 
 LONGEST_WAIT: Final = "17 minutes"
 
+_WAKE_ANNOTATION: Final = "woken"
 _EVENTS: Final = ResourceType("v1", "events")
 _CONTROLLERS: Final = {
     "DaemonSet": ResourceType("apps/v1", "daemonsets"),
@@ -51,7 +53,15 @@ class Backoff(NamedTuple):
 def wake_command(namespace: str, backoffs: Iterable[Backoff]) -> str:
     """Returns the shell command that makes controllers in one namespace retry at once."""
     names = " ".join(sorted(title_of(backoff.controller).lower() for backoff in backoffs))
-    return f'kubectl -n {namespace} annotate --overwrite {names} woken="$(date +%s)"'
+    return f'kubectl -n {namespace} annotate --overwrite {names} {_WAKE_ANNOTATION}="$(date +%s)"'
+
+
+async def wake(client: KubeClient, backoff: Backoff) -> None:
+    """Makes a controller retry at once, like `wake_command`. This restarts no pod. Raises KubeError."""
+    controller = backoff.controller
+    path = _CONTROLLERS[controller["kind"]].path(own_namespace(controller), name_of(controller))
+    patch = {"metadata": {"annotations": {_WAKE_ANNOTATION: str(int(utc_now().timestamp()))}}}
+    await client.request("PATCH", path, patch, content_type=MERGE_PATCH)
 
 
 async def read_backoffs(client: KubeClient, namespace: str) -> list[Backoff]:
