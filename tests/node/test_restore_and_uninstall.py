@@ -67,7 +67,7 @@ def test_after_losing_all_volumes_nothing_is_admitted_and_a_backup_is_restored(
             done = node.attempt("kubectl", *in_server, f"quotaapi {command} $ETCD_OPTIONS")
             assert done.returncode != 0
             assert f"quotaapi {command.split()[0]}:" in done.stderr
-        node.shell(example("docs/tasks/backup.md", "fetch-backup"), cwd=tmp_path)
+        assert " this " in node.shell(example("docs/tasks/backup.md", "list-backups"), cwd=tmp_path)
         prolong(saved)
         node.shell(example("docs/tasks/backup.md", "restore-chart"), cwd=tmp_path)
         restored = now()

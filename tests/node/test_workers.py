@@ -1,4 +1,4 @@
-"""Drains, a dead node, an outage of etcd and a night on three real workers, with the chart's production values.
+"""Drains, a dead node, an outage of etcd, a restore and a night on three real workers, with the chart's production values.
 
 Each test starts by repairing what an earlier one has left, so that one failure doesn't cause others.
 """
@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
@@ -17,12 +18,14 @@ import pytest
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.times import parse_rfc3339
+from hack.release_files import copy_operator_files
 from tests.helpers.clients.api import Object
 from tests.helpers.documented import example
-from tests.node.doctor import first_error, follow
+from tests.helpers.facts import mentions
+from tests.node.doctor import first_error, follow, until_first_error
 from tests.node.installation import OURS, Team, pod_spec, wait_until_whole
 from tests.node.node import BUSYBOX, TIMEOUT, Node, until
-from tests.node.outages import ETCD, gaps_since, now, stop_etcd
+from tests.node.outages import ETCD, MEMBERS, gaps_since, now, stop_etcd
 from tests.node.workers import WORKERS, add_workers, boot, kill, nodes_of, pod_history, remove_workers
 
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
@@ -246,6 +249,36 @@ def test_etcd_is_stopped_for_three_minutes(node: Node, failing_open: Team, team:
         stopped = now()
         until(lambda: now() > stopped + 180)
         repair(node)
+
+
+def test_a_restore_names_the_member_without_a_node_and_the_way_back(node: Node, team: Team, tmp_path: Path) -> None:
+    guide = "docs/tasks/backup.md"
+    restore = example(guide, "restore-chart").split()
+    copy_operator_files(tmp_path)
+    team.limit({"pods": "1"})
+    node.shell(example(guide, "backup-now"))
+    team.limit({"services": "1"})
+    worker = node.get(OURS, "pod/quotaapi-etcd-1")["spec"]["nodeName"]
+
+    node.kubectl("cordon", worker)
+    assert mentions(node.attempt(*restore, cwd=tmp_path).stderr, "quotaapi-etcd-1", f"kubectl uncordon {worker}")
+    assert team.used() == {"services": "0"}
+
+    # The script doesn't foresee the effect of a taint, so this time it stops etcd.
+    node.kubectl("uncordon", worker)
+    node.kubectl("taint", "node", worker, "reserved:NoSchedule")
+    failure = node.attempt(*restore, cwd=tmp_path).stderr
+    (member,) = node.items("pods", OURS, MEMBERS, "--field-selector=spec.nodeName=")
+    resume = "sh restore-etcd --resume quotaapi"
+    assert mentions(failure, member["metadata"]["name"], resume)
+    until_first_error(node, member["metadata"]["name"], resume)
+    node.shell(resume, cwd=tmp_path)
+    until(team.used, {"services": "0"})
+
+    boot(node, worker)
+    for step in ("emergency-on", "list-backups", "restore-chart", "emergency-off", "check-restore"):
+        report(node.shell(example(guide, step), cwd=tmp_path))
+    assert team.used() == {"pods": "0"}
 
 
 @contextmanager

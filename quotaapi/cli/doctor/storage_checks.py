@@ -20,12 +20,15 @@ from quotaapi.cli.doctor.pods import (
     VOLUME_LOST,
     claims_of,
     first_cause,
+    obstacles,
     run_now,
     volume_problems,
 )
 from quotaapi.cli.doctor.state import ETCD, ETCD_CHECK, SERVERS, SPACE_CHECK, STORE_CHECK, ClusterState
 
 _BACKUP: Final = "quotaapi-backup"
+_REPLACING_DATA: Final = "quota.garden.sapcloud.io/replacing-data"
+"""`restore-etcd` puts this annotation on the StatefulSet while the members' data may differ."""
 _RESTORE_GUIDE: Final = 'docs/tasks/backup.md, "Restoring the chart\'s etcd"'
 
 
@@ -156,8 +159,7 @@ def _member_problem(state: ClusterState) -> Finding:
     spec = state.workloads[ETCD]["spec"]
     containers = list_at(spec, "template", "spec", "containers")
     if any(variable["name"] == "PAUSED" for container in containers for variable in list_at(container, "env")):
-        remedy = f"Unless the restore is still running, repeat it: {_RESTORE_GUIDE}."
-        return error("RestoreUnfinished", "The members are paused for a restore.", remedy)
+        return _unfinished_restore(state)
     if spec["replicas"] < _members(state):
         problem = f"The StatefulSet {ETCD} is scaled to {spec['replicas']}."
         command = f"{state.kubectl} scale statefulset/{ETCD} --replicas={_members(state)}"
@@ -175,6 +177,18 @@ def _member_problem(state: ClusterState) -> Finding:
         return _replacement(state, member, cause)
     restore = f"If most members have lost their data, restore a backup: {_RESTORE_GUIDE}."
     return replace(cause, remedy=restore if cause.reason == VOLUME_LOST else f"{restore}\n{cause.remedy}")
+
+
+def _unfinished_restore(state: ClusterState) -> Finding:
+    problem = "The members are paused for a restore."
+    remedy = f"Unless the restore is still running, repeat it: {_RESTORE_GUIDE}."
+    if cause := next((cause for pod in state.pods_of(ETCD) for cause in obstacles(state, pod)), None):
+        problem = f"{problem} {cause.problem}"
+        remedy = "\n".join((cause.remedy, *cause.commands, remedy))
+    if at(state.workloads[ETCD], "metadata", "annotations", _REPLACING_DATA):
+        return error("RestoreUnfinished", problem, f"{remedy}\nSome data may have been replaced, so you can't go back.")
+    way_back = "Or stop the script, and start etcd with the data that it has now:"
+    return error("RestoreUnfinished", problem, f"{remedy}\n{way_back}", f"sh restore-etcd --resume {state.namespace}")
 
 
 def _reinstallation(state: ClusterState, cause: Finding) -> Finding:
