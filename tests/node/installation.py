@@ -6,12 +6,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import yaml
+
 from apis.meta.encoding import codec
 from apis.meta.types.quantity import nanos_of
 from hack.release_files import package_chart
 from tests.helpers.clients.api import Object
 from tests.helpers.documented import example
-from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.kubernetes.helm import VALUES_FILE, add_values
+from tests.helpers.server.process import GROUP_PATH, ROOT
 from tests.node.node import BUSYBOX, TIMEOUT, Node, decode, until
 
 NAMESPACE = "quotaapi"
@@ -31,12 +34,33 @@ def install(node: Node) -> None:
     # This is how OpenShift runs pods.
     uid = 1_000_000_000 + secrets.randbelow(1_000_000)
     identity = {"runAsUser": uid, "runAsGroup": 0, "fsGroup": uid}
-    values = ",".join(f"global.securityContext.{key}={value}" for key, value in identity.items())
     with TemporaryDirectory() as folder:
+        file = Path(folder, VALUES_FILE)
+        file.write_text(example("docs/tasks/install.md", "first-values"))
+        add_values(file, yaml.safe_dump({"global": {"securityContext": identity}, "verify": True}))
         chart = package_chart(Path(folder), Path(folder), "quotaapi")
         command = example("docs/tasks/install.md", "install").replace("hack/helm-chart", str(chart))
-        node.shell(f"{command.strip()} --set verify=true,{values}")
-    node.shell(example("docs/tasks/ui.md", "enable-page"))
+        node.shell(command, cwd=Path(folder))
+    change_values(node, example("docs/tasks/ui.md", "enable-page"))
+
+
+def install_command() -> list[str]:
+    """Returns the guide's command, changed to read its values from standard input."""
+    return example("docs/tasks/install.md", "install").replace(VALUES_FILE, "-").split()
+
+
+def prepare_clone(node: Node, folder: Path) -> None:
+    """Gives a folder what the guides' Helm commands need: the chart, and the installation's values file."""
+    (folder / "hack").symlink_to(ROOT / "hack")
+    node.shell(example("docs/tasks/chart.md", "get-values"), cwd=folder)
+
+
+def change_values(node: Node, text: str) -> None:
+    """Adds YAML to the installation's values file, and applies it."""
+    with TemporaryDirectory() as folder:
+        prepare_clone(node, Path(folder))
+        add_values(Path(folder, VALUES_FILE), text)
+        node.shell(example("docs/tasks/chart.md", "apply-values"), cwd=Path(folder))
 
 
 def ensure_installed(node: Node) -> None:

@@ -16,7 +16,7 @@ from apis.meta.encoding import codec
 from quotaapi.meter.eviction.pod_api import EVICTED, NOTICE
 from tests.helpers.clients.api import Object
 from tests.helpers.documented import example
-from tests.node.installation import BACKGROUND, Team, ensure_installed, pod_spec
+from tests.node.installation import BACKGROUND, Team, change_values, ensure_installed, pod_spec
 from tests.node.node import TIMEOUT, WAIT_SECONDS, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(1800)]
@@ -161,7 +161,7 @@ def test_evict_is_enforced_once_the_meter_has_the_right(story: Story) -> None:
     reason = '--for=jsonpath={.status.conditions[?(@.type=="Enforced")].reason}'
     node.kubectl(*quota, f"{reason}=CannotEvict")
 
-    node.shell(example("docs/tasks/eviction.md", "allow-eviction"))
+    change_values(node, example("docs/tasks/eviction.md", "allow-eviction"))
 
     node.kubectl(*quota, f"{reason}=Metered")
 

@@ -1,16 +1,16 @@
 """Upgrades, restarts, drains and lost volumes, while teams go on working. The commands are those of the guides."""
 
-import re
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
+import yaml
 
 from apis.meta.encoding import codec
 from tests.helpers.documented import example
-from tests.node.installation import BACKGROUND, OURS, Team, our_pods, pod_spec, wait_until_whole
+from tests.node.installation import BACKGROUND, OURS, Team, change_values, our_pods, pod_spec, wait_until_whole
 from tests.node.node import TIMEOUT, Node, decode, until
 from tests.node.outages import gaps_since, now
 
@@ -68,8 +68,8 @@ def no_process_fails(node: Node) -> Iterator[None]:
 
 
 def test_an_upgrade_refuses_nothing_and_no_process_fails(node: Node, team: Team) -> None:
-    upgrade = example("docs/tasks/upgrade.md", "helm-upgrade")
-    (tag,) = re.findall(r"image\.tag=(\S+)", upgrade)
+    values = example("docs/tasks/upgrade.md", "new-tag")
+    tag = yaml.safe_load(values)["image"]["tag"]
     image = node.get(OURS, "deployment/quotaapi")["spec"]["template"]["spec"]["containers"][0]["image"]
     names = (f"docker.io/library/{image}", f"docker.io/library/quotaapi:{tag}")
     node.run("ctr", "--namespace=k8s.io", "images", "tag", "--force", *names)
@@ -78,7 +78,7 @@ def test_an_upgrade_refuses_nothing_and_no_process_fails(node: Node, team: Team)
     members = {pods[member] for member in ETCD_MEMBERS}
 
     with no_process_fails(node), nothing_is_refused(team):
-        node.shell(upgrade)
+        change_values(node, values)
         until(lambda: before & set(our_pods(node).values()), members)
         wait_until_whole(node)
 

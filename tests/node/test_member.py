@@ -16,6 +16,11 @@ from tests.node.node import BUSYBOX, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
 
+VALUES = """
+meter: {evict: true, deletionPolicy: true}
+monitoring: {enabled: true, prometheusOperator: false}
+"""
+
 Shell = Callable[[str], subprocess.CompletedProcess[str]]
 
 
@@ -29,6 +34,7 @@ def shell(bare_node: Node, tmp_path: Path) -> Iterator[Shell]:
 
     uninstall(bare_node)
     (tmp_path / "hack").symlink_to(ROOT / "hack")
+    (tmp_path / "east-values.yaml").write_text(VALUES)
     address = bare_node.get("node/node")["status"]["addresses"][0]["address"]
     command = bare_node.command(sys.executable, "-m", "tests.node.hub", str(tmp_path), address)
     with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as hub:
@@ -61,8 +67,7 @@ def refusals_while_rotating(node: Node, shell: Shell) -> list[str]:
 
 
 def test_a_member_joins_rotates_its_token_and_leaves(bare_node: Node, shell: Shell) -> None:
-    features = "meter.evict=true,meter.deletionPolicy=true,monitoring.enabled=true,monitoring.prometheusOperator=false"
-    run(shell, f"{commands('join').strip()} --set {features}", *map(commands, ("ready", "quota", "pods")))
+    run(shell, *map(commands, ("join", "ready", "quota", "pods")))
     assert len(our_pods(bare_node)) == 2
     until(Team(bare_node, "maps").phases, ["Running"])
     assert mentions(shell(commands("refused")).stderr, "exceeded quota", "default/maps")

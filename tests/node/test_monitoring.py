@@ -7,7 +7,7 @@ import pytest
 
 from tests.helpers.clients.api import Object
 from tests.helpers.documented import example
-from tests.node.installation import OURS
+from tests.node.installation import OURS, change_values
 from tests.node.node import BUSYBOX, TIMEOUT, Node, decode, until
 
 pytestmark = [pytest.mark.node, pytest.mark.timeout(900)]
@@ -53,7 +53,8 @@ def monitored(node: Node) -> Iterator[Node]:
     node.kubectl(
         "create", OURS, "rolebinding", "prometheus", "--role=prometheus", "--serviceaccount=monitoring:prometheus"
     )
-    node.shell(example(GUIDE, "without-operator"))
+    change_values(node, example(GUIDE, "without-operator"))
+    node.shell(example(GUIDE, "copy-token"))
     node.kubectl("create", MONITORING, "configmap", "prometheus", "--from-file=hack/helm-chart/monitoring")
     node.apply(prometheus_pod())
     node.kubectl("wait", MONITORING, "pod/prometheus", "--for=condition=Ready", TIMEOUT)

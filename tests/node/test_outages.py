@@ -9,9 +9,8 @@ import pytest
 
 from apis.meta.encoding import codec
 from tests.helpers.documented import example
-from tests.helpers.server.process import ROOT
 from tests.node.doctor import diagnosis, first_error, follow, until_first_error
-from tests.node.installation import OURS, Team, pod_spec, wait_until_whole
+from tests.node.installation import OURS, Team, pod_spec, prepare_clone, wait_until_whole
 from tests.node.node import TIMEOUT, Node, until
 from tests.node.outages import assert_gap, gaps_since, lose_all_data, now, prolong, stop_etcd
 
@@ -114,7 +113,7 @@ def test_an_upgrade_to_another_prefix_leaves_the_old_servers_running(node: Node,
 
 
 def test_lost_data_is_imported_or_given_up(node: Node, team: Team, tmp_path: Path) -> None:
-    (tmp_path / "hack").symlink_to(ROOT / "hack")
+    prepare_clone(node, tmp_path)
     team.limit({"pods": "1"})
     assert team.create_pod("before", pod_spec()).returncode == 0
     node.shell(example("docs/tasks/export.md", "export-chart"), cwd=tmp_path)

@@ -13,9 +13,17 @@ from apis.meta.encoding import codec
 from hack.release_files import copy_operator_files
 from tests.helpers.clients.api import Object
 from tests.helpers.documented import example
-from tests.helpers.server.process import GROUP_PATH, ROOT
+from tests.helpers.server.process import GROUP_PATH
 from tests.node.doctor import diagnosis, follow, until_first_error
-from tests.node.installation import OURS, Team, pod_spec, wait_until_removed, wait_until_whole
+from tests.node.installation import (
+    OURS,
+    Team,
+    change_values,
+    pod_spec,
+    prepare_clone,
+    wait_until_removed,
+    wait_until_whole,
+)
 from tests.node.node import TIMEOUT, Node, decode, until
 from tests.node.outages import assert_gap, lose_all_data, now, prolong, stop_etcd
 
@@ -48,12 +56,12 @@ def nothing_is_admitted(team: Team) -> Iterator[None]:
 def test_after_losing_all_volumes_nothing_is_admitted_and_a_backup_is_restored(
     node: Node, team: Team, tmp_path: Path
 ) -> None:
-    (tmp_path / "hack").symlink_to(ROOT / "hack")
     copy_operator_files(tmp_path)
     team.limit({"pods": "2"})
     assert team.create_pod("before", pod_spec()).returncode == 0
-    for step in ("schedule-backups", "backup-now"):
-        node.shell(example("docs/tasks/backup.md", step), cwd=tmp_path)
+    node.shell(example("docs/tasks/backup.md", "backup-volume"))
+    change_values(node, example("docs/tasks/backup.md", "schedule-backups"))
+    node.shell(example("docs/tasks/backup.md", "backup-now"))
     saved = now()
     team.limit({"pods": "2", "requests.cpu": "100"})
     assert team.create_pod("after", pod_spec()).returncode == 0
@@ -143,8 +151,8 @@ def accounts(team: Team) -> Object:
     }
 
 
-def uninstall_and_check_the_cluster(node: Node) -> None:
-    node.shell(example("docs/tasks/install.md", "uninstall"))
+def uninstall_and_check_the_cluster(node: Node, clone: Path) -> None:
+    node.shell(example("docs/tasks/install.md", "uninstall"), cwd=clone)
 
     wait_until_removed(node)
     node.kubectl("create", "namespace", "short-lived")
@@ -164,14 +172,14 @@ def test_uninstalling_leaves_a_cluster_that_works_and_an_import_brings_everythin
     Nor does it wait until they are Ready again after the emergency switch, which takes 45 seconds.
     """
     node = installed
-    (tmp_path / "hack").symlink_to(ROOT / "hack")
+    prepare_clone(node, tmp_path)
     team = Team(node, "last-team")
     team.create()
     spend_and_get_a_grant(team)
     before = accounts(team)
     node.shell(example("docs/tasks/export.md", "export-chart"), cwd=tmp_path)
 
-    uninstall_and_check_the_cluster(node)
+    uninstall_and_check_the_cluster(node, tmp_path)
     assert team.create_pod("second", pod_spec()).returncode == 0
     node.shell(example("docs/tasks/export.md", "import-chart"), cwd=tmp_path)
 

@@ -9,7 +9,7 @@ from tests.helpers.documented import example
 from tests.helpers.server.chart import Object, Objects, hooks_of, registration_job, rendered
 from tests.helpers.server.process import ROOT
 from tests.node.doctor import first_error, follow, until_first_error
-from tests.node.installation import OURS, install, uninstall, wait_until_removed, wait_until_whole
+from tests.node.installation import OURS, install, install_command, uninstall, wait_until_removed, wait_until_whole
 from tests.node.node import TIMEOUT, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
@@ -63,9 +63,8 @@ def test_the_chart_can_be_installed_changed_and_removed_in_the_order_of_argo_cd(
 
 def test_an_installation_with_a_wrong_storage_class_harms_nothing(empty: Node) -> None:
     node = empty
-    command = example("docs/tasks/install.md", "install").split()
 
-    failed = node.attempt(*command, "--set=etcd.storageClass=mistyped", "--timeout=60s")
+    failed = node.attempt(*install_command(), "--timeout=60s", stdin="etcd: {storageClass: mistyped}")
 
     assert failed.returncode == 1
     node.kubectl("wait", OURS, "secret/quotaapi-serving", "--for=create", TIMEOUT)

@@ -8,7 +8,7 @@ from pathlib import Path
 import yaml
 
 from tests.helpers.documented import example
-from tests.node.installation import NAMESPACE, OURS, Team, uninstall, wait_until_whole
+from tests.node.installation import NAMESPACE, OURS, Team, install_command, uninstall, wait_until_whole
 from tests.node.node import TIMEOUT, Node
 
 WORKERS = ("w1", "w2", "w3")
@@ -62,8 +62,7 @@ def _install_for_production(node: Node) -> None:
     values["meter"]["action"] = "Deny"
     values["verify"] = True
     values["clients"] = [{"ipBlock": {"cidr": "10.250.0.1/32"}}]
-    install = example("docs/tasks/install.md", "install").split()
-    node.run(*install, "--values=-", TIMEOUT, stdin=yaml.safe_dump(values))
+    node.run(*install_command(), TIMEOUT, stdin=yaml.safe_dump(values))
     volume = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "20Gi"}}}
     node.apply(Team(node, NAMESPACE).manifest("v1", "PersistentVolumeClaim", values["backup"]["claim"], volume))
     wait_until_whole(node)

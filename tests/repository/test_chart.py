@@ -288,6 +288,14 @@ def test_a_scheduled_job_waits_for_a_node_until_the_next_one_replaces_it(name: s
     assert "activeDeadlineSeconds" not in cron_job["jobTemplate"]["spec"]
 
 
+def test_the_installation_guide_sets_the_image_of_every_pod() -> None:
+    values = yaml.safe_load(example("docs/tasks/install.md", "own-image").replace('tag: "', 'tag: "abc123-'))
+
+    images = {container["image"] for pod in pods_of(rendered(values)) for container in pod["containers"]}
+
+    assert images == {"{repository}:{tag}".format(**values["image"])}
+
+
 def test_the_verification_is_suspended_by_default() -> None:
     for values, is_suspended in (({}, True), ({"verify": True}, False)):
         assert rendered(values)["CronJob", "quotaapi-verify"]["spec"]["suspend"] is is_suspended

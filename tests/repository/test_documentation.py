@@ -91,6 +91,14 @@ def test_code_blocks_are_fenced_and_name_their_language(page: Path) -> None:
     assert re.findall(r"\n\n {4,}\S.*", _CODE_BLOCK.sub("code", text)) == []
 
 
+def test_every_documented_helm_command_passes_a_values_file_and_only_sets_temporary_values() -> None:
+    text = "".join(page.read_text() for page in PAGES).replace("\\\n", "")
+    commands = re.findall(r"helm (?:install|upgrade)(?: --install)? quotaapi .*", text)
+
+    assert [command for command in commands if " -f " not in command or "reuse-values" in command] == []
+    assert set(re.findall(r"--set\S* ([^=]+)", " ".join(commands))) == {"importMode", "meter.enabled"}
+
+
 def test_the_pages_and_sections_that_code_and_messages_name_exist() -> None:
     missing = [
         (path.name, page, heading)

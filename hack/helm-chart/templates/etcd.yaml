@@ -3,7 +3,7 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "quotaapi-etcd" }}
 {{- $old := get (.metadata.annotations | default dict) "quota.garden.sapcloud.io/members" }}
 {{- if ne $old (toString $members) }}
-{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/tasks/etcd.md). To keep your earlier values, pass --reset-then-reuse-values" $old) }}
+{{- fail (printf "etcd.members is %s and cannot be changed: take a snapshot, uninstall, install again and restore it (docs/tasks/etcd.md). To keep your earlier values, pass your values file with -f (docs/tasks/chart.md)" $old) }}
 {{- end }}
 {{- end }}
 {{- /* A restore needs space for the old data, the snapshot and the new data. The rest is for the write-ahead log. */}}

@@ -27,5 +27,5 @@
 {{- else if or $hub.kubeconfig $hub.kubeconfigSecret }}
 {{- fail "hub.kubeconfig and hub.kubeconfigSecret need hub.url (docs/tasks/clusters.md)" }}
 {{- else if $joined }}
-{{- fail (printf "this cluster is the member %s, but hub.url is empty. To keep your earlier values, pass --reset-then-reuse-values" $joined.cluster) }}
+{{- fail (printf "this cluster is the member %s, but hub.url is empty. Pass its values file and the output of `quotaapi join`, each with -f (docs/tasks/clusters.md, \"Upgrade a member\")" $joined.cluster) }}
 {{- end }}

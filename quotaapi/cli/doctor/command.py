@@ -133,6 +133,8 @@ def _report(state: ClusterState, context: str) -> int:
     for title in checks:
         if title not in dict(found):
             print(f"{'ok':8} {title}")
+    if any(finding.remedy for _, finding in found) and state.workloads:
+        print('\nMake any changes to Helm values in your values file: see docs/tasks/chart.md, "Change a value".')
     if context and any(finding.commands for _, finding in found):
         switch = f"kubectl config use-context {shlex.quote(context)}"
         print(f"\nThe commands above use your current context, so first run `{switch}`.")

@@ -80,6 +80,8 @@ async def _join(client: KubeClient, member: Member, options: argparse.Namespace)
     else:
         _print({"meter": {"cluster": member.name}, "hub": {"url": url, "kubeconfig": encode_yaml(kubeconfig).decode()}})
     _note(f"The output contains a token for {url}, so keep it secret.")
+    if options.output != "kubeconfig":
+        _note("Pass it to every `helm upgrade` of the member with -f, after the member's own values file.")
     if _LOOPBACK.fullmatch(urlsplit(url).hostname or ""):
         _note("Warning: pods in another cluster can't reach that address. Pass one that they can reach with --hub-url.")
     if is_taken:

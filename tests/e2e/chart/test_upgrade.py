@@ -1,12 +1,14 @@
 """Upgrades of the chart with the real Helm. No pod runs, since the cluster has no kubelet."""
 
+import shlex
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
 from tests.helpers.documented import example
 from tests.helpers.kubernetes.cluster import RealCluster
-from tests.helpers.kubernetes.helm import RELEASE, UPGRADE, run_helm
+from tests.helpers.kubernetes.helm import RELEASE, UPGRADE, VALUES_FILE, add_values, run_helm
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 INSTALLED = ["--etcd-servers=https://a:2379,https://b:2379", "--etcd-prefix=/mine"]
@@ -29,8 +31,12 @@ def installed(cluster: RealCluster) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("installed")
-def test_the_documented_upgrade_keeps_the_store(cluster) -> None:
-    documented = example("docs/tasks/upgrade.md", "helm-upgrade")
+def test_the_documented_upgrade_keeps_the_store(cluster: RealCluster, tmp_path: Path) -> None:
+    file = tmp_path / VALUES_FILE
+    recover = example("docs/tasks/chart.md", "get-values").replace(VALUES_FILE, str(file))
+    assert run_helm(cluster, shlex.join(["sh", "-c", recover])) == ""
+    add_values(file, example("docs/tasks/upgrade.md", "new-tag"))
+    documented = example("docs/tasks/upgrade.md", "helm-upgrade").replace(VALUES_FILE, str(file))
 
     assert run_helm(cluster, documented.replace("--wait", "--no-hooks")) == ""
     assert deployed(cluster) == ("quotaapi:0.2.0", INSTALLED)

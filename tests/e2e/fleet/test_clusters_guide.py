@@ -69,6 +69,7 @@ def reader(metering: Metering, fleet: Fleet, tmp_path: Path) -> Iterator[Reader]
     metering.enforce(a_meter(namespaceSelector={"matchLabels": {"quota.garden.sapcloud.io/metered": "true"}}))
     east = fleet.new_cluster("east")
     (tmp_path / "hack").symlink_to(ROOT / "hack")
+    (tmp_path / "east-values.yaml").touch()
     write_contexts(tmp_path / "config", {"hub": hub.admin, "east": east.cluster.admin}, {"server": east.hub_url})
     yield Reader(hub, east, tmp_path)
     fleet.close()  # The member's claims would keep the hub's namespaces from being deleted.
@@ -91,7 +92,7 @@ def test_a_member_joins_shares_a_quota_and_leaves(reader: Reader) -> None:
         assert lost.returncode == 1
         assert mentions(lost.stderr, east.hub_url, "-n maps-east")
 
-    assert mentions(east.install("meter: {replicas: 3}").stderr, "--reset-then-reuse-values")
+    assert mentions(east.install("meter: {replicas: 3}").stderr, "values file", "quotaapi join")
     assert mentions(east.install("meter: {cluster: west}", "--reuse-values").stderr, "west", "east", "--kube-context")
 
     assert mentions(reader.attempt("quotaapi ui --context=east").stderr, east.hub_url, "--context")

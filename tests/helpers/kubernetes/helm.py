@@ -4,14 +4,30 @@ import os
 import shlex
 import shutil
 import subprocess
+from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import yaml
+
+from apis.meta.values import Object
 from hack.generate_chart import CHART, TEMPLATE
 from tests.helpers.kubernetes.cluster import RealCluster
 
+VALUES_FILE = "quotaapi-values.yaml"
 RELEASE = "quotaapi hack/helm-chart -n quotaapi --no-hooks"
 """Without a kubelet, the Jobs of the chart's hooks would never finish."""
 UPGRADE = f"helm upgrade {RELEASE} --reset-then-reuse-values"
+
+
+def add_values(file: Path, text: str) -> None:
+    """Merges YAML into a values file, as a reader of the guides would."""
+    file.write_text(yaml.safe_dump(_merged(yaml.safe_load(file.read_text()) or {}, yaml.safe_load(text))))
+
+
+def _merged(old: Object, new: Object) -> Object:
+    return old | {
+        key: _merged(old.get(key) or {}, value) if isinstance(value, dict) else value for key, value in new.items()
+    }
 
 
 def run_helm(cluster: RealCluster, command: str) -> str:
