@@ -20,7 +20,6 @@ def test_the_installation_guide_leads_to_a_refused_deployment(node: Node) -> Non
         at_the_limit = "requested: pods=1, used: pods=2, limited: pods=2"
         until(lambda: any(at_the_limit in message for message in Team(node, "shop").refusals()))
         until(lambda: len(Team(node, "shop").phases()), 2)
-        # A verification that was scheduled before the first server started counts until the next one has passed.
         until(lambda: first_error(node), "")
         assert node.shell(example("docs/tasks/verify.md", "verify-chart")).startswith("exact")
     finally:
@@ -79,3 +78,13 @@ def test_a_user_signs_in_to_the_web_ui_and_sees_their_quota(node: Node, team: Te
 
     assert re.search("4,?711", request(own_page, *cookies))
     assert request("/namespaces/kube-system", *cookies).startswith("HTTP/1.1 403")
+
+
+@pytest.mark.exhaustive
+def test_a_verification_can_be_started_by_hand_while_its_cron_job_is_suspended(node: Node) -> None:
+    patch = ("patch", OURS, "cronjob/quotaapi-verify", "--patch")
+    node.kubectl(*patch, '{"spec": {"suspend": true}}')
+    try:
+        assert "exact:" in node.shell(example("docs/tasks/verify.md", "verify-job"))
+    finally:
+        node.kubectl(*patch, '{"spec": {"suspend": false}}')

@@ -1,4 +1,4 @@
-"""Drains, a dead node, an outage of etcd, a restore and a night on three real workers, with the chart's production values.
+"""Drains, a dead node, an outage of etcd, a restore and a night on three real workers, with the production values.
 
 Each test starts by repairing what an earlier one has left, so that one failure doesn't cause others.
 """
@@ -300,7 +300,7 @@ def switched_off(node: Node) -> Iterator[None]:
 
 def reschedule(node: Node, cron_job: str, schedule: str) -> None:
     patch = codec.encode({"spec": {"schedule": schedule}}).decode()
-    node.kubectl("patch", OURS, "cronjob", cron_job, "--field-manager=helm", f"--patch={patch}")
+    node.kubectl("patch", OURS, "cronjob", cron_job, f"--patch={patch}")
 
 
 @pytest.fixture

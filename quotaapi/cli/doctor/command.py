@@ -133,19 +133,23 @@ def _report(state: ClusterState, context: str) -> int:
     for title in checks:
         if title not in dict(found):
             print(f"{'ok':8} {title}")
-    if any(finding.remedy for _, finding in found) and state.workloads:
-        print('\nMake any changes to Helm values in your values file: see docs/tasks/chart.md, "Change a value".')
-    if context and any(finding.commands for _, finding in found):
-        switch = f"kubectl config use-context {shlex.quote(context)}"
-        print(f"\nThe commands above use your current context, so first run `{switch}`.")
-    if hub := state.hub:
-        print(f"\nThis is the member {hub.cluster}. To check its quotas and namespaces, run this against {hub.url}.")
+    _print_notes(state, [finding for _, finding in found], context)
     if not any(finding.severity is Severity.ERROR for _, finding in found):
         return 0
     print("\nFix the first error, wait a minute, and run this command again.")
     if state.is_webhook_failing:
         print('To admit pods meanwhile, see docs/tasks/troubleshooting.md, "The emergency switch".')
     return 1
+
+
+def _print_notes(state: ClusterState, findings: Sequence[Finding], context: str) -> None:
+    if state.workloads and any(finding.remedy for finding in findings):
+        print('\nMake any changes to Helm values in your values file: see docs/tasks/chart.md, "Change a value".')
+    if context and any(finding.commands for finding in findings):
+        switch = f"kubectl config use-context {shlex.quote(context)}"
+        print(f"\nThe commands above use your current context, so first run `{switch}`.")
+    if hub := state.hub:
+        print(f"\nThis is the member {hub.cluster}. To check its quotas and namespaces, run this against {hub.url}.")
 
 
 def _print(title: str, finding: Finding) -> None:

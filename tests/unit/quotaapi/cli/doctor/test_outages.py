@@ -1,6 +1,7 @@
 """`quotaapi doctor` names the cause of an outage first, and gives advice that loses no data."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 
@@ -134,6 +135,39 @@ def test_a_member_that_waits_during_a_drain_keeps_its_volume(member: Object) -> 
     (finding,) = problems(with_pods(member))
 
     assert "delete" not in str(finding)
+
+
+@pytest.mark.parametrize("annotations", [{}, {"quota.garden.sapcloud.io/replacing-data": "true"}])
+def test_a_stuck_restore_names_the_member_without_a_node_and_any_way_back(annotations: Object) -> None:
+    template = {"spec": {"containers": [{"env": [{"name": "PAUSED"}]}]}}
+    paused = {"metadata": {"annotations": annotations}, "spec": {"replicas": 3, "template": template}}
+    members = with_pods(pod(ETCD, 0, {}), pod(ETCD, 1, {}), moved(pod(ETCD, 2), "") | status("PodScheduled", "False"))
+
+    (finding,) = problems(members | NO_API | {"workloads": {**SOUND.workloads, ETCD: paused}})
+
+    assert mentions(str(finding), "quotaapi-etcd-2", "uncordon")
+    assert ("--resume" in str(finding)) == (not annotations)
+
+
+def test_a_job_that_gets_no_pod_is_noticed_but_not_one_that_is_catching_up() -> None:
+    waiting: Object = {"jobs": [job(BACKUP, "Running")]}
+    overdue = waiting | {"now": SOUND.now + timedelta(hours=8)}
+
+    assert problems(waiting) == []
+    assert [finding.reason for finding in problems(overdue)] == ["JobNotStarted"]
+    assert problems(overdue | with_pods(pod(BACKUP, 0, {}, **{"job-name": "job-1"}))) == []
+
+
+@pytest.mark.parametrize(
+    ("reason", "severity"),
+    [("DeadlineExceeded", "warning"), ("BackoffLimitExceeded", "warning"), ("PodFailurePolicy", "error")],
+)
+def test_a_failed_verification_is_only_an_error_if_it_found_wrong_totals(reason: str, severity: str) -> None:
+    verify = "quotaapi-verify"
+
+    (finding,) = problems({"jobs": [job(verify, "Failed", reason)], "workloads": {**SOUND.workloads, verify: {}}})
+
+    assert finding.severity == severity
 
 
 def test_an_installation_that_had_data_is_never_told_to_uninstall() -> None:
