@@ -1,4 +1,5 @@
 """Benchmarks that send HTTP requests to real server processes.
 
-Apart from `past_days`, they import nothing from quotaapi, so they can measure any commit.
+The comparisons only use quotaapi's API and commands, so they can measure any commit. `--events` and `--fleet` also
+import its code, so they only measure this checkout.
 """

@@ -9,17 +9,21 @@ import os
 import platform
 import resource
 import shutil
+import signal
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-from hack.bench import existing_pods, fleet, servers, workloads
+from hack.bench import fleet, servers, workloads
 from hack.bench.claims import ClaimComparison, ClaimScale
 from hack.bench.cluster import Installation
 from hack.bench.company import Company
 from hack.bench.comparison import Comparison, Scale
+from hack.bench.events.benchmark import EventBenchmark, EventOptions
+from hack.bench.events.everyday import EVENTS
 from hack.bench.meter import MeterComparison, MeterScale
 from hack.bench.report import Table
 from hack.bench.servers import BenchError
@@ -30,11 +34,13 @@ _ROOT = Path(__file__).resolve().parents[2]
 
 def main() -> None:
     options = _parser().parse_args()
-    if not (options.history or options.fleet or options.existing) and shutil.which("wrk") is None:
+    if not (options.history or options.fleet or options.events) and shutil.which("wrk") is None:
         raise BenchError("wrk is not installed (Debian: apt-get install wrk)")
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    # The servers must be stopped in this case too.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
 
     print(_environment(options), end="\n\n", flush=True)
     with ExitStack() as running:
@@ -45,9 +51,8 @@ def main() -> None:
 def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
     if options.summary:
         return _summary(options)
-    if options.existing:
-        checkouts = {"this checkout": _ROOT} | ({"other checkout": options.against} if options.against else {})
-        return existing_pods.tables(checkouts, options.existing, options.replicas)
+    if options.events:
+        return _of_events(options, running).tables()
     if options.fleet:
         return fleet.tables(_ROOT, options.fleet, options.rounds)
     if options.history:
@@ -108,6 +113,14 @@ def _of_meter(options: argparse.Namespace, running: ExitStack) -> MeterCompariso
     return MeterComparison(installations, scale, running)
 
 
+def _of_events(options: argparse.Namespace, running: ExitStack) -> EventBenchmark:
+    if options.events < options.namespaces:
+        raise BenchError(f"{options.events} pods can't fill {options.namespaces} namespaces: lower --namespaces")
+    logs = options.logs or Path(tempfile.mkdtemp(prefix="quotaapi-bench-logs-"))
+    chosen = EventOptions(options.events, options.namespaces, options.only, options.set, logs, options.verify_each)
+    return EventBenchmark(_ROOT, chosen, running)
+
+
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="hack/bench/run", description=__doc__)
     add = parser.add_argument
@@ -118,6 +131,7 @@ def _parser() -> argparse.ArgumentParser:
     add("--seconds", type=int, default=3, help="length of a turn (default %(default)s)")
     _add_benchmarks(parser)
     _add_sizes(parser)
+    _add_event_options(parser)
     return parser
 
 
@@ -142,11 +156,12 @@ def _add_benchmarks(parser: argparse.ArgumentParser) -> None:
         help="measure pods instead: creates, and the whole life of N of them (default %(const)s)",
     )
     add(
-        "--existing",
+        "--events",
         type=int,
-        nargs="+",
+        nargs="?",
+        const=40_000,
         metavar="N",
-        help="measure a meter that starts beside N running pods instead: time and memory",
+        help="measure restarts, new prices and other everyday events instead, with N pods (default %(const)s)",
     )
     add("--fleet", type=int, metavar="N", help="measure the hub of N clusters with 40 claims each instead")
     add(
@@ -176,7 +191,7 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
         "--namespaces",
         type=int,
         default=2000,
-        help="with --claims or --history: the number of namespaces (default %(default)s)",
+        help="with --claims, --events or --history: the number of namespaces (default %(default)s)",
     )
     add(
         "--deployment",
@@ -198,6 +213,14 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
     add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")
 
 
+def _add_event_options(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument_group("with --events").add_argument
+    add("--only", nargs="+", choices=EVENTS, default=EVENTS, metavar="EVENT", help="choose from %(choices)s")
+    add("--set", action="append", default=[], metavar="KEY=VALUE", help="a Helm value, such as a memory limit")
+    add("--logs", type=Path, metavar="DIR", help="keep the logs of servers and meters here (default: a new directory)")
+    add("--verify-each", action="store_true", help="run `quotaapi verify` after each event, instead of at the end")
+
+
 def _environment(options: argparse.Namespace) -> str:
     """Returns a sentence that names the machine and the versions."""
     versions = [_describe(_ROOT)]
@@ -212,7 +235,7 @@ def _environment(options: argparse.Namespace) -> str:
 
 def _describe(checkout: Path) -> str:
     commit = _first_line("git", "-C", str(checkout), "describe", "--always", "--dirty")
-    python = _first_line(str(checkout / ".venv/bin/python"), "--version")
+    python = _first_line(sys.executable if checkout == _ROOT else str(checkout / ".venv/bin/python"), "--version")
     return f"quotaapi {commit or 'of an unknown commit'} on {python}"
 
 

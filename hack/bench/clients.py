@@ -76,6 +76,11 @@ async def send(server: Server, writes: Iterable[Write], connections: int = _FILL
             tasks.create_task(work(session, remaining))
 
 
+async def send_in(session: aiohttp.ClientSession, write: Write) -> None:
+    """Sends one API request over a session's connections. Raises BenchError if it fails."""
+    await _request(session, write.method, write.path, write.body)
+
+
 async def send_paced(server: Server, lives: Iterable[Sequence[Write]], per_second: float, pause_seconds: float) -> None:
     """Sends sequences of API requests, starting `per_second` new sequences every second.
 

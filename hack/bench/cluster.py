@@ -89,10 +89,23 @@ class Cluster:
 
     def _register(self, program: str, port: int, directory: Path) -> None:
         """Registers a quotaapi server on a local port, and writes its certificate and key to `directory`."""
-        _run(program, "register", self._admin, "--external-name=localhost", f"--port={port}")
+        run(program, "register", self._admin, "--external-name=localhost", f"--port={port}")
         secret = self.request("GET", "/api/v1/namespaces/quotaapi/secrets/quotaapi-serving")
         for name in ("tls.crt", "tls.key"):
             (directory / name).write_bytes(b64decode(secret["data"][name]))
+
+    def _apply_chart(self, chart: Path) -> None:
+        """Applies the Helm chart to get its RBAC roles and flow control settings.
+
+        The chart's Deployments have no effect, because the cluster has no nodes.
+        """
+        values = "--set=etcd.servers={https://unused:2379},meter.enabled=true"
+        objects = run("helm", "template", "quotaapi", str(chart), "--namespace=quotaapi", "--no-hooks", values)
+        # `quotaapi register` has created the generated objects, with a Service that leads to the local servers.
+        objects = "\n---\n".join(text for text in objects.split("\n---\n") if "templates/generated.yaml" not in text)
+        kubectl = str(servers.kube_apiserver_binary().with_name("kubectl"))
+        cache = f"--cache-dir={self.api.directory}"
+        run(kubectl, self._admin, cache, "create", "--validate=false", "-f-", stdin=objects)
 
     def _serve_command(self, program: str, port: int, store: Etcd) -> list[str]:
         files = store.directory
@@ -117,7 +130,10 @@ class Cluster:
             "current-context": "bench",
         }
         path = self.api.directory / f"{user}.kubeconfig"
-        path.write_text(json.dumps(config))
+        # Another replica may be reading the file.
+        written = path.with_suffix(".new")
+        written.write_text(json.dumps(config))
+        written.replace(path)
         return f"--kubeconfig={path}"
 
 
@@ -136,7 +152,7 @@ class Installation(Cluster):
         self._server_ports, front = self._service()
         self._register(self._program, front, self.etcd.directory)
         for port in self._server_ports:
-            self.start_server(port)
+            self._start_server(port)
         wait("the group is served", lambda: servers.is_healthy(f"{self.api.url}/apis/{API_VERSION}"))
         self._apply_chart(checkout / "hack/helm-chart")
         # The controllers start last, because they only discover new kinds every 30 seconds.
@@ -163,7 +179,7 @@ class Installation(Cluster):
             total += float(value)
         return total
 
-    def start_server(self, port: int) -> Process:
+    def _start_server(self, port: int) -> Process:
         command = self._serve_command(self._program, port, self.etcd)
         return self._start("server", command, f"https://127.0.0.1:{port}/readyz")
 
@@ -171,30 +187,17 @@ class Installation(Cluster):
         served = self.request("GET", f"/apis/{GARDEN_V1BETA1}")["resources"]
         # The other checkout of a comparison may not have this kind.
         if any(resource["name"] == METERED_CLUSTER.plural for resource in served):
-            _run(self._program, "install-meters", self._admin, f"--metered-cluster={DEFAULT_NAME}")
+            run(self._program, "install-meters", self._admin, f"--metered-cluster={DEFAULT_NAME}")
         for port in self._meter_ports:
-            self.start_meter(port)
+            self._start_meter(port)
 
-    def start_meter(self, port: int) -> Process:
+    def _start_meter(self, port: int) -> Process:
         command = [
             *(self._program, "meter", self._account("quotaapi-meter"), f"--reservation-timeout={_RESERVATION_TIMEOUT}"),
             *(f"--listen=127.0.0.1:{port}", f"--url=https://127.0.0.1:{self._meter_front}"),
             *("--namespace=quotaapi", "--owner=quotaapi:meter-installation"),
         ]
         return self._start("meter or webhook", command, f"https://127.0.0.1:{port}/readyz")
-
-    def _apply_chart(self, chart: Path) -> None:
-        """Applies the Helm chart to get its RBAC roles and flow control settings.
-
-        The chart's Deployments have no effect, because the cluster has no nodes.
-        """
-        values = "--set=etcd.servers={https://unused:2379},meter.enabled=true"
-        objects = _run("helm", "template", "quotaapi", str(chart), "--namespace=quotaapi", "--no-hooks", values)
-        # `quotaapi register` has created the generated objects, with a Service that leads to the local servers.
-        objects = "\n---\n".join(text for text in objects.split("\n---\n") if "templates/generated.yaml" not in text)
-        kubectl = str(servers.kube_apiserver_binary().with_name("kubectl"))
-        cache = f"--cache-dir={self.api.directory}"
-        _run(kubectl, self._admin, cache, "create", "--validate=false", "-f-", stdin=objects)
 
     def _service(self) -> tuple[list[int], int]:
         """Returns a port for each replica, and a front port that balances connections across them like a Service.
@@ -216,7 +219,8 @@ def wait(what: str, holds: Callable[[], bool], seconds: float = _WAIT_SECONDS) -
         time.sleep(_POLL_SECONDS)
 
 
-def _run(*command: str, stdin: str = "") -> str:
+def run(*command: str, stdin: str = "") -> str:
+    """Runs a command and returns its output. Raises BenchError if it fails."""
     try:
         done = subprocess.run(command, input=stdin, capture_output=True, text=True, timeout=_WAIT_SECONDS, check=False)
     except (OSError, subprocess.TimeoutExpired) as error:

@@ -1,14 +1,12 @@
 """A kube-apiserver with the company's namespaces and users. A stand-alone server would let everyone see everything."""
 
-import asyncio
 import json  # noqa: TID251 -- the benchmarks import nothing of the product
-from base64 import b64encode
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from hack.bench import clients, servers, workloads
+from hack.bench import etcd_keys, servers, workloads
 from hack.bench.cluster import Cluster, wait
 from hack.bench.company import Company
 from hack.bench.servers import Etcd, Server
@@ -16,7 +14,6 @@ from hack.bench.workloads import API_VERSION, Object
 from tests.helpers.network.ports import reserved_port
 
 _RBAC = "rbac.authorization.k8s.io/v1"
-_PUTS_PER_TXN = 100
 
 
 class Person(NamedTuple):
@@ -57,13 +54,10 @@ class CompanyCluster(Cluster):
 
     def _store_namespaces(self, manifests: Sequence[Object]) -> None:
         """Writes directly to etcd, because the API would replace the namespaces' uids and creation times."""
-        puts = []
-        for manifest in manifests:
-            texts = {"key": f"/registry/namespaces/{manifest['metadata']['name']}", "value": json.dumps(manifest)}
-            puts.append({"request_put": {name: b64encode(text.encode()).decode() for name, text in texts.items()}})
-        for start in range(0, len(puts), _PUTS_PER_TXN):
-            body = {"success": puts[start : start + _PUTS_PER_TXN]}
-            asyncio.run(clients.request(self.api.etcd, "POST", "/v3/kv/txn", body))
+        pairs = (
+            (f"namespaces/{manifest['metadata']['name']}", json.dumps(manifest).encode()) for manifest in manifests
+        )
+        etcd_keys.put_all(self.api.etcd, pairs)
 
     def _grant_roles(self) -> None:
         department = {"apiGroups": [API_VERSION.partition("/")[0]], "resourceNames": [DEPARTMENT_ADMIN.home]}

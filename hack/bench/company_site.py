@@ -16,7 +16,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from hack.bench import clients, past_days, servers
+from hack.bench import clients, etcd_keys, past_days, servers
 from hack.bench.cluster import wait
 from hack.bench.company import FIRST_TEAM_PATH, Company
 from hack.bench.company_cluster import CompanyCluster, Person
@@ -181,7 +181,7 @@ class Site:
         self.etcd_request("kv/compaction", {"revision": revision, "physical": True})
 
     def etcd_request(self, path: str, body: Object) -> Object:
-        return asyncio.run(clients.request(self.etcd, "POST", f"/v3/{path}", body))
+        return etcd_keys.call(self.etcd, path, body)
 
     def _serve(self, *flags: str) -> Server:
         if self._cluster:

@@ -28,12 +28,6 @@ class MeterScale:
     rates: Sequence[int]
 
 
-def prepare_metering(cluster: Installation) -> None:
-    """Creates a namespace for the pods, a quota for them, and a role that allows the meter to read them."""
-    asyncio.run(clients.prepare(cluster.api, pods.UNDER_METER))
-    asyncio.run(clients.seconds_until_ready(cluster.api, *pods.CLAIMS.setup))
-
-
 class MeterComparison:
     """Runs the `--meter` benchmark.
 
@@ -77,8 +71,8 @@ class MeterComparison:
 
     def _metered(self, name: str, checkout: Path, replicas: int) -> Contender:
         cluster = Installation(checkout, replicas, self._running, _CONTROLLERS)
-        asyncio.run(clients.prepare(cluster.api, pods.WITHOUT_QUOTA))
-        prepare_metering(cluster)
+        asyncio.run(clients.prepare(cluster.api, pods.WITHOUT_QUOTA, pods.UNDER_METER))
+        asyncio.run(clients.seconds_until_ready(cluster.api, *pods.CLAIMS.setup))
         cluster.start_meters()
         asyncio.run(clients.seconds_until_ready(cluster.api, pods.METER))
         return Contender(name, cluster, pods.UNDER_METER).warmed_up()

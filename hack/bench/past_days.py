@@ -1,11 +1,9 @@
 """Writes the company's spending history directly into etcd, as the leader would have recorded it.
 
-This is the only benchmark module that imports quotaapi. It does so in order to always write the current storage format.
+It uses quotaapi's own code, in order to always write the current storage format.
 """
 
-import asyncio
 import secrets
-from base64 import b64encode
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import date, timedelta
 from itertools import groupby
@@ -17,10 +15,9 @@ from apis.garden.storage_keys import account_index_prefix
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import NanoHours
-from hack.bench import clients
+from hack.bench import etcd_keys
 from hack.bench.company import POD, Company, TeamNamespace
 from hack.bench.servers import Etcd
-from hack.bench.workloads import Object
 from storage.etcd import records
 
 _RECORDS_PER_TXN = 900
@@ -28,7 +25,8 @@ _RECORDS_PER_TXN = 900
 
 _BYTES_PER_TXN = 1_000_000
 
-ETCD_FLAGS = (f"--max-txn-ops={_RECORDS_PER_TXN}", f"--quota-backend-bytes={8 << 30}")
+LARGE_TXNS = f"--max-txn-ops={_RECORDS_PER_TXN}"
+ETCD_FLAGS = (LARGE_TXNS, f"--quota-backend-bytes={8 << 30}")
 
 _SPOT = (("karpenter.sh/capacity-type", "spot"),)
 _ITEMS = (
@@ -54,8 +52,8 @@ def store(etcd: Etcd, company: Company, uids: Mapping[str, str], today: date, da
         puts = []
         for position, (key, body) in enumerate(batch):
             write_id = records.write_id(position, txn_id)
-            puts.append(_put(key, write_id + records.rest(NO_HEADER, body)))
-        asyncio.run(clients.request(etcd, "POST", "/v3/kv/txn", {"success": puts}))
+            puts.append(etcd_keys.put(key, write_id + records.rest(NO_HEADER, body)))
+        etcd_keys.call(etcd, "kv/txn", {"success": puts})
 
 
 def _batches(pairs: Iterable[_Pair]) -> Iterator[list[_Pair]]:
@@ -95,8 +93,3 @@ def _records(company: Company, uids: Mapping[str, str], dates: list[date]) -> It
 def _owners(workspace: TeamNamespace, uids: Mapping[str, str]) -> Owners:
     quotas = tuple(OwningQuota(name, uids[name], parent) for name, parent in workspace.quotas)
     return Owners(quotas, workspace.labels)
-
-
-def _put(key: str, value: bytes) -> Object:
-    pair = {"key": f"/registry/{key}".encode(), "value": value}
-    return {"request_put": {name: b64encode(data).decode() for name, data in pair.items()}}

@@ -3,6 +3,7 @@
 import sys
 from collections import defaultdict
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from math import inf
 from statistics import median
 
@@ -15,6 +16,7 @@ class Table:
     """
 
     def __init__(self, title: str, servers: Sequence[str], *, ratios: bool = True) -> None:
+        self.notes: list[str] = []
         self._title = title
         self._servers = servers
         self._ratios = ratios
@@ -38,11 +40,13 @@ class Table:
             cells = [_number(median(column)) if column else "" for column in columns]
             cells += [_ratio(columns[0], values[other]) for other in others]
             lines.append([row, *cells])
-        return "".join(f"| {' | '.join(line)} |\n" for line in lines)
+        table = "".join(f"| {' | '.join(line)} |\n" for line in lines)
+        notes = "".join(f"* {note}\n" for note in self.notes)
+        return f"{table}\n{notes}" if notes else table
 
 
 def say(progress: str) -> None:
-    print(progress, file=sys.stderr)
+    print(f"{datetime.now(UTC):%T} {progress}", file=sys.stderr)
 
 
 def _number(value: float) -> str:

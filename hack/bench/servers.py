@@ -11,7 +11,7 @@ import tempfile
 import time
 import urllib.request
 from base64 import b64encode
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -46,6 +46,10 @@ class Process:
     def peak_resident_mb(self) -> float:
         """Returns the peak resident memory of the process so far, in MB."""
         return self._status_mb("VmHWM")
+
+    def reset_peak(self) -> None:
+        """Lowers the recorded peak to the current resident memory."""
+        Path(f"/proc/{self.pid}/clear_refs").write_text("5")
 
     def anonymous_mb(self) -> float:
         """Returns the resident memory in MB, excluding mapped files, whose pages the kernel can reclaim."""
@@ -220,7 +224,7 @@ def etcd_binary() -> str:
 
 
 @contextmanager
-def etcd(flags: Sequence[str] = ()) -> Iterator[Etcd]:
+def etcd(flags: Sequence[str] = (), environment: Mapping[str, str] | None = None) -> Iterator[Etcd]:
     """Runs an etcd in a temporary directory."""
     with tempfile.TemporaryDirectory(prefix="quotaapi-bench-") as name:
         directory = Path(name)
@@ -232,7 +236,7 @@ def etcd(flags: Sequence[str] = ()) -> Iterator[Etcd]:
             f"--initial-cluster=default={peer}",
             *flags,
         ]
-        with process(command, directory / "etcd.log", f"{url}/health") as pid:
+        with process(command, directory / "etcd.log", f"{url}/health", environment) as pid:
             yield Etcd("etcd", pid, url, directory)
 
 
@@ -245,13 +249,14 @@ def _shared_flags(store: Etcd) -> list[str]:
 
 
 @contextmanager
-def process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]:
+def process(
+    command: Sequence[str], log: Path, health_url: str, environment: Mapping[str, str] | None = None
+) -> Iterator[int]:
     """Runs a program, and yields its process ID as soon as a request to `health_url` succeeds."""
+    variables = {**os.environ, **AS_IN_THE_IMAGE, **(environment or {})}
     with (
         log.open("wb") as output,
-        subprocess.Popen(
-            command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=os.environ | AS_IN_THE_IMAGE
-        ) as child,
+        subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=variables) as child,
     ):
         try:
             deadline = time.monotonic() + _START_SECONDS
@@ -264,14 +269,14 @@ def process(command: Sequence[str], log: Path, health_url: str) -> Iterator[int]
             child.kill()
 
 
-def is_healthy(url: str) -> bool:
+def is_healthy(url: str, timeout_seconds: float = 5) -> bool:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
     opener.addheaders = [("Authorization", f"Bearer {TOKEN}")]
     try:
-        with opener.open(url, timeout=5):
+        with opener.open(url, timeout=timeout_seconds):
             return True
     except OSError:
         return False
