@@ -99,7 +99,7 @@ class EventBenchmark:
         event.prepare()
         say(f"beginning {name}")
         with sampled(self._hub.processes) as usages, self._teams.working() as experience:
-            seconds, faults = self._until_settled(event, experience)
+            seconds, unsettled = self._until_settled(event, experience)
         refused = [attempt for attempt in experience.fitting if not attempt.is_admitted]
         unavoidable = event.unavoidable(refused)
         harmful = [attempt for attempt in refused if attempt not in unavoidable]
@@ -113,7 +113,7 @@ class EventBenchmark:
         for column, figure in zip(_COLUMNS, figures, strict=True):
             row.add(name, column, figure)
             self._summary.add(name, column, figure)
-        for fault in (*faults, *_harm(experience, harmful), *event.faults()):
+        for fault in (*(unsettled or event.faults()), *_harm(experience, harmful)):
             self._fail(name, fault, row)
         row.notes += (*event.notes, *_by_reason("Refused", harmful), *_by_reason("Unavoidably refused", unavoidable))
         kept_out = sum(not attempt.is_admitted for attempt in experience.excessive)
