@@ -54,7 +54,7 @@ def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
     if options.events:
         return _of_events(options, running).tables()
     if options.fleet:
-        return fleet.tables(_ROOT, options.fleet, options.rounds)
+        return fleet.tables(_ROOT, options.fleet, options.fleet * options.claims_per_cluster, options.rounds)
     if options.history:
         company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
         return SizeAndAge(
@@ -163,7 +163,7 @@ def _add_benchmarks(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="measure restarts, new prices and other everyday events instead, with N pods (default %(const)s)",
     )
-    add("--fleet", type=int, metavar="N", help="measure the hub of N clusters with 40 claims each instead")
+    add("--fleet", type=int, metavar="N", help="measure the hub of N clusters instead")
     add(
         "--history",
         type=int,
@@ -208,6 +208,7 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="with --meter: also measure pods that arrive at N per second (default 2 8)",
     )
+    add("--claims-per-cluster", type=int, default=40, metavar="N", help="with --fleet (default %(default)s)")
     add("--quotas", type=int, default=500, help="with --history: at least 12 (default %(default)s)")
     add("--main-views", action="store_true", help="with --history: only the overview, two quotas and the bill")
     add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")

@@ -1,23 +1,36 @@
-"""Simulates the meters of many clusters in one process: their watches, heartbeats and status updates."""
+"""Simulates the meters of many clusters in one process.
+
+They list and watch with the meter's own client and informers. Their heartbeats and status updates are imitated.
+"""
 
 import asyncio
-import json  # noqa: TID251 -- the benchmarks import nothing of the product
 import time
 from collections import Counter
+from collections.abc import Callable
 from http import HTTPStatus
 from itertools import count
+from typing import Any
 
 import aiohttp
 
+from admission.meter_pricing.limited_metrics import parse_quota
 from hack.bench.servers import BenchError
 from hack.bench.workloads import API_VERSION, Object
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.informer import Informer, without_managed_fields
+from quotaapi.meter.api_resources import CLAIMS, CLUSTERS, QUOTAS, ApiResource
+from quotaapi.meter.claims.batches import Batcher
+from quotaapi.meter.claims.client import ClaimStore
+from quotaapi.meter.claims.informer import ClaimInformer
+from quotaapi.meter.cluster.context import reduced_meter
+from quotaapi.meter.settings import MeterSettings
 
 API = f"/apis/{API_VERSION}"
 METERS = ("persistentvolumeclaims", "pods", "resourceclaims.resource.k8s.io", "services")
 """The chart's built-in Meters."""
 
 RETRIED = (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT)
-WATCH_SECONDS = 45
+_LIST_SECONDS = 300
 _HEARTBEAT_SECONDS = 15
 _STATUS_SECONDS = 60
 READY = {
@@ -32,54 +45,68 @@ READY = {
 class Members:
     """Sends the requests of one replica of the meter in each cluster.
 
-    `retries` counts the responses that were retried, by status. `events` counts the watch events, by resource.
+    `retries` counts the responses that were retried, by status. `relists` counts the lists of claims after the first.
     """
 
-    def __init__(self, session: aiohttp.ClientSession) -> None:
+    def __init__(self, session: aiohttp.ClientSession, client: KubeClient) -> None:
         self._session = session
+        self._client = client
+        self._claims: list[ClaimInformer] = []
+        self._lists = 0
         self.retries: Counter[int] = Counter()
-        self.events: Counter[str] = Counter()
+
+    @property
+    def relists(self) -> int:
+        return self._lists - len(self._claims)
+
+    @property
+    def known_claims(self) -> int:
+        return sum(len(informer.values) for informer in self._claims)
 
     async def join(self, cluster: str, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
         """Lists what a meter lists when it starts, and returns the tasks that continue until they are cancelled."""
-        watches = [
-            ("meters", {"specChangesOnly": "true"}),
-            ("quotas", {"specChangesOnly": "true"}),
-            ("meteredclusters", {"fieldSelector": f"metadata.name={cluster}"}),
-            *(("quotaclaims", {"fieldSelector": _claims_of(cluster, meter)}) for meter in METERS),
+        only_specs = {"specChangesOnly": "true"}
+        claims = [self._claim_informer(cluster, meter, self._count_list) for meter in METERS]
+        self._claims += claims
+        informers: list[Informer[Any]] = [
+            Informer(self._client, f"{API}/meters", reduced_meter, watch_query=only_specs),
+            Informer(self._client, QUOTAS.path(), parse_quota, watch_query=only_specs),
+            Informer(self._client, CLUSTERS.path(), without_managed_fields, selector=f"metadata.name={cluster}"),
+            *claims,
         ]
         started = [tasks.create_task(self._report(cluster)), tasks.create_task(self._beat(cluster))]
-        for resource, query in watches:
-            listed = await self.request("GET", resource, query={"fieldSelector": query.get("fieldSelector", "")})
-            started.append(tasks.create_task(self._watch(resource, query, listed["metadata"]["resourceVersion"])))
+        started += (tasks.create_task(informer.run()) for informer in informers)
+        for informer in informers:
+            await _until_listed(informer)
         return started
 
-    async def request(self, method: str, path: str, body: Object | None = None, query: Object | None = None) -> Object:
-        """Sends a request, and retries it as a meter would. Raises BenchError for other failures."""
-        async with await self._open(method, path, body, query) as response:
-            return dict(await response.json())
+    async def list_claims(self, cluster: str) -> None:
+        """Lists the claims of a cluster's pods, as its meter does after a restart."""
+        informer = self._claim_informer(cluster, "pods", lambda: None)
+        async with asyncio.TaskGroup() as tasks:
+            running = tasks.create_task(informer.run())
+            await _until_listed(informer)
+            running.cancel()
 
-    async def _open(self, method: str, path: str, body: Object | None, query: Object | None) -> aiohttp.ClientResponse:
+    async def request(self, method: str, path: str, body: Object | None = None) -> Object:
+        """Sends a request, and retries it as a meter would. Raises BenchError for other failures."""
         while True:
-            response = await self._session.request(method, f"{API}/{path}", json=body, params=query)
-            if response.ok:
-                return response
-            text = await response.text()
-            if response.status not in RETRIED:
-                raise BenchError(f"{method} {path}: {text}")
+            async with self._session.request(method, f"{API}/{path}", json=body) as response:
+                if response.ok:
+                    return dict(await response.json())
+                if response.status not in RETRIED:
+                    raise BenchError(f"{method} {path}: {await response.text()}")
             self.retries[response.status] += 1
             await asyncio.sleep(1)
 
-    async def _watch(self, resource: str, query: Object, version: str) -> None:
-        query = query | {"watch": "true", "allowWatchBookmarks": "true", "timeoutSeconds": WATCH_SECONDS}
-        while True:
-            async with await self._open("GET", resource, None, query | {"resourceVersion": version}) as response:
-                async for line in response.content:
-                    event = json.loads(line)
-                    if event["type"] == "ERROR":
-                        raise BenchError(f"a watch of {resource} failed: {event['object']}")
-                    version = event["object"]["metadata"]["resourceVersion"]
-                    self.events[resource] += event["type"] != "BOOKMARK"
+    def _claim_informer(self, cluster: str, meter: str, listed: Callable[[], None]) -> ClaimInformer:
+        plural, _, group = meter.partition(".")
+        batcher = Batcher(self._client, CLAIMS.path())
+        store = ClaimStore(batcher, MeterSettings(cluster), ApiResource(group, "v1", plural), None, is_member=True)
+        return ClaimInformer(self._client, store, lambda _key, _before: None, listed)
+
+    def _count_list(self) -> None:
+        self._lists += 1
 
     async def _beat(self, cluster: str) -> None:
         while True:
@@ -98,6 +125,8 @@ class Members:
             await asyncio.sleep(_STATUS_SECONDS)
 
 
-def _claims_of(cluster: str, meter: str) -> str:
-    resource, _, group = meter.partition(".")
-    return f"spec.objectRef.cluster={cluster},spec.objectRef.group={group},spec.objectRef.resource={resource}"
+async def _until_listed(informer: Informer[Any]) -> None:
+    try:
+        await asyncio.wait_for(informer.synced.wait(), _LIST_SECONDS)
+    except TimeoutError as error:
+        raise BenchError(informer.fault) from error
