@@ -91,7 +91,7 @@ class Population:
         """Returns what the pods are billed per hour. It reads the departments' quotas, which omit the two teams."""
         quotas = self._hub.request("GET", f"{API}/namespaces/departments/quotas")["items"]
         rates = (quota["status"]["budget"]["metrics"]["cost"].get("running", "0") for quota in quotas)
-        return Decimal(sum(map(nanos_of, rates))) / NANOS
+        return Decimal(sum(int(nanos_of(rate)) for rate in rates)) / NANOS
 
     def wait_billed(self) -> None:
         """Waits until every pod is billed at the current prices."""
