@@ -259,9 +259,14 @@ class Informer(Generic[T]):
         """Watches for changes, starting at a list's resourceVersion, until a new list is needed."""
         try:
             while self._watches and (version := await self._watch(version)):
-                pass
+                if not await self._can_resume(version):
+                    break
         finally:
             self._end_watch()
+
+    async def _can_resume(self, _version: str) -> bool:
+        """Lets a subclass ask for a new list even after the regular end of a watch."""
+        return True
 
     def _end_watch(self) -> None:
         self._has_watch = False

@@ -84,7 +84,7 @@ class ClaimStore:
         """Returns the key of the object that a claim is for, or None if the claim doesn't belong to the meter."""
         ref = cast("RawQuotaClaim", claim).get("spec", {}).get("objectRef", {})
         key = Key(ref.get("namespace", ""), ref.get("name", ""))
-        return key if key_of(claim).name == self._name(key) else None
+        return key if key_of(claim).name == self.name(key) else None
 
     async def get(self, key: Key, namespace: str) -> Claim | None:
         """Reads an object's claim, or returns None if it has none in this namespace."""
@@ -203,7 +203,7 @@ class ClaimStore:
         if await self.get(key, claim.namespace) != claim:
             raise Outdated
         raise ClaimRefused(
-            f"{WORTH_A_RETRY} its QuotaClaim {self._name(key)} is being deleted and is waiting for the finalizers "
+            f"{WORTH_A_RETRY} its QuotaClaim {self.name(key)} is being deleted and is waiting for the finalizers "
             f"{', '.join(claim.finalizers)}: try again when it is gone, or choose another name"
         )
 
@@ -225,7 +225,7 @@ class ClaimStore:
             if not claim.is_protected:  # Somebody has removed the finalizer.
                 metadata["finalizers"] = [*claim.finalizers, METER_FINALIZER]
             return {"metadata": metadata, "spec": spec}
-        metadata = {"name": self._name(key), "labels": LABELS, "finalizers": [METER_FINALIZER]}
+        metadata = {"name": self.name(key), "labels": LABELS, "finalizers": [METER_FINALIZER]}
         if annotation:
             metadata["annotations"] = {RESERVATIONS: annotation, **_marks(state)}
             newest = state.requests[-1]
@@ -269,11 +269,11 @@ class ClaimStore:
         except Refused as error:
             raise _meaning(error) from error
 
-    def _name(self, key: Key) -> str:
+    def name(self, key: Key) -> str:
         return claim_name(self._settings.cluster, self._resource, key)
 
     def _path(self, key: Key, namespace: str) -> str:
-        return f"{CLAIMS.path(namespace)}/{self._name(key)}"
+        return f"{CLAIMS.path(namespace)}/{self.name(key)}"
 
 
 async def release_claim(

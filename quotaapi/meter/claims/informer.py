@@ -15,6 +15,9 @@ whose resourceVersions can't be compared.
 
 A verified cache can still lack the changes between the two watches, until the list gets to them. The controller calls
 `refresh` for the claims that can't wait for that.
+
+A server that hasn't noticed a restore can also end its watch on time. So before the informer resumes a watch, it checks
+that etcd's history still has the newest claim.
 """
 
 import asyncio
@@ -27,7 +30,8 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
-from quotaapi.kube.listing import Progress
+from quotaapi.kube.listing import Progress, items_of
+from quotaapi.meter.api_resources import CLAIMS
 from quotaapi.meter.claims.claim_format import Claim, parse_claim
 from quotaapi.meter.claims.client import ClaimStore
 
@@ -98,7 +102,20 @@ class ClaimInformer(Informer[Claim]):
         super()._end_watch()
         if self.is_verified:
             self.is_verified = False
-            self._newest = heapq.nlargest(NEWEST_CLAIMS, self._claims(), key=lambda pair: int(pair[1].resource_version))
+            self._newest = heapq.nlargest(NEWEST_CLAIMS, self._claims(), key=_write_order)
+
+    async def _can_resume(self, version: str) -> bool:
+        current = ((key, claim) for key, claim in self._claims() if not self._may_be_stale(claim.namespace, key))
+        if (newest := max(current, key=_write_order, default=None)) is None:
+            return True
+        key, claim = newest
+        query = {
+            "fieldSelector": f"{self._store.selector},metadata.name={self._store.name(key)}",
+            "resourceVersion": version,
+            "resourceVersionMatch": "Exact",
+        }
+        response = await self._client.request("GET", CLAIMS.path(claim.namespace), query=query)
+        return claim in map(parse_claim, items_of(response))
 
     async def _read_remaining(self, pages: AsyncIterator[Progress]) -> bool:
         if await self._has_unchanged_claim() and self._has_watch:
@@ -158,6 +175,11 @@ class ClaimInformer(Informer[Claim]):
         else:
             self.values.pop(key, None)
         self._changed(key, before)
+
+
+def _write_order(entry: tuple[Key, Claim]) -> int:
+    _, claim = entry
+    return int(claim.resource_version)
 
 
 def _claim_key(namespace: str, key: Key) -> Key:

@@ -6,7 +6,9 @@ The whole meter runs in the test's process. Holding up its requests has the same
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AsyncExitStack, aclosing
+from dataclasses import replace
 from typing import Any, cast
+from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
@@ -19,6 +21,7 @@ from quotaapi.kube.errors import KubeUnavailable
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.listing import FIRST_PAGE_OBJECTS
+from quotaapi.meter.claims.informer import ClaimInformer
 from quotaapi.meter.controller import claim_sync
 from quotaapi.meter.inventory import endings
 from quotaapi.meter.inventory.cache import Inventory
@@ -199,6 +202,23 @@ async def test_a_full_quota_still_refuses_during_the_relist_after_a_restore(
     await replica.list_first_page()
 
     assert await replica.review("one-too-many") == code
+
+
+async def test_a_watch_that_ends_on_time_is_only_resumed_in_the_same_history(
+    replica: Replica, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("quotaapi.kube.informer.WATCH_SECONDS", 1)
+    server = Mock(wraps=replica.server)
+    claims = ClaimInformer(server, replica.pods.store, Mock(), verified := Mock())
+    async with asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(claims.run())
+        await until(lambda: server.watch.call_count > 1)
+        assert verified.call_count == 1
+
+        claims.values.update({key: replace(claim, uid="lost") for key, claim in claims.values.items()})
+
+        await until(lambda: claims.values == replica.pods.claims.values)
+        running.cancel()
 
 
 async def test_a_new_replica_is_only_ready_once_it_has_listed_the_pods(replica: Replica) -> None:

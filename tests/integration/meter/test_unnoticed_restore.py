@@ -20,8 +20,6 @@ from tests.helpers.network.fault_proxy import fault_proxy
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(autouse=True)
 def long_watches(monkeypatch: pytest.MonkeyPatch) -> None:
