@@ -42,7 +42,12 @@ from admission.enforcement.meter_checks import (
     unselected_namespaces,
 )
 from admission.enforcement.metering import Metering, MeterState
-from admission.enforcement.metric_checks import ignored_metrics, uncharged_metrics, uncounted_devices
+from admission.enforcement.metric_checks import (
+    ignored_expressions,
+    ignored_metrics,
+    uncharged_metrics,
+    uncounted_devices,
+)
 from admission.enforcement.verdict import Verdict, combined
 from admission.enforcement.volume_checks import uncharged_volumes
 from apis.garden.v1beta1.common.fields import (
@@ -81,6 +86,7 @@ def judge(quota: Object, namespaces: Mapping[str, Object] | None, metering: Mete
     found += ignored_metrics(charging, metering)
     for meter in meters:
         found += meter_problems(quota, meter, metering)
+        found += ignored_expressions(meter, charging)
         found += uncounted_objects(quota, meter, namespaces or {}, metering)
         found += unselected_namespaces(meter, namespaces) if meter.uses_selector else ()
         found += member_namespaces(quota, meter, namespaces or {}, metering)

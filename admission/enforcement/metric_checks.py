@@ -9,6 +9,7 @@ from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, DEVICE_CLASS_RESOURCE, DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter_access import EXPRESSIONS_IGNORED, reads_secrets
 from apis.meta.unstructured import list_at
 from apis.meta.values import Object
 
@@ -109,3 +110,16 @@ def ignored_metrics(charging: Mapping[str, Sequence[MeterState]], metering: Mete
             "metrics to the top-level quota"
         )
         yield Verdict("False", "TooManyMetrics", message)
+
+
+def ignored_expressions(meter: MeterState, metrics: Iterable[str]) -> Iterator[Verdict]:
+    """Yields a problem if some of a quota's metrics may depend on expressions that the meter refuses to evaluate."""
+    if not reads_secrets(meter.name, meter.spec):
+        return
+    computed = (metric for metric in metrics if metric in meter.metrics.named or meter_for(metric) != meter.name)
+    if affected := [metric for metric in computed if metric in meter.metrics]:
+        message = (
+            f"the Meter {meter.name} does not fully count {some_names(affected)}: {EXPRESSIONS_IGNORED}: "
+            f"an administrator can run `kubectl edit meter {meter.name}`"
+        )
+        yield Verdict("False", "NothingCharges", message)

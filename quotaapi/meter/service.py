@@ -7,12 +7,14 @@ from dataclasses import dataclass
 from typing import Final
 
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter_access import has_valid_resources
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
+from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.api_resources import METERS
 from quotaapi.meter.cluster.context import MeterContext, reduced_meter
 from quotaapi.meter.cluster.hub import explain_outage
@@ -93,6 +95,7 @@ class MeterService:
             METERS.path(),
             reduced_meter,
             lambda *_: self._outdated.set(),
+            key=_key_if_valid,
             watch_query={"specChangesOnly": "true"},
         )
         self._inventories: dict[str, Inventory] = {}
@@ -263,3 +266,12 @@ class MeterService:
     def _limits_changed(self) -> None:
         for inventory in self._inventories.values():
             inventory.limits_changed()
+
+
+def _key_if_valid(meter: Object) -> Key | None:
+    """Returns a Meter's key, or None if the server should have refused it. Such a Meter never becomes ready."""
+    key = key_of(meter)
+    if has_valid_resources(key.name, meter["spec"]):
+        return key
+    _log.error("ignoring the Meter %r, because it names a resource that is invalid or cannot be metered", key.name)
+    return None

@@ -83,6 +83,7 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         _role(f"{name}:claim-observer", (_rule((f"{QUOTA_CLAIM.plural}/status",), ("update", "patch")), exemption)),
         # A Shoot's meter only has this role in one namespace, so it isn't exempt.
         _role(f"{name}:meter", (*_meter_rules(), exemption)),
+        # Through the expressions of Meters, this role can also read what the meters may read, except Secrets.
         _role(f"{name}:operator", (_rule(("*",), ("*",)),)),
         _role(f"{name}:exempt", (exemption,)),
         _binding(f"{name}:exempt-controllers", f"{name}:exempt", *_CLUSTER_CONTROLLERS),

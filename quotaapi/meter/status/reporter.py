@@ -22,6 +22,7 @@ from typing import Final
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.metering.meter import OBSERVE, PODS
+from apis.garden.v1beta1.metering.meter_access import EXPRESSIONS_IGNORED, reads_secrets
 from apis.garden.v1beta1.metering.meter_status import (
     EARLIER_WRITES,
     EMERGENCY_SWITCH,
@@ -207,8 +208,9 @@ class Reporter:
             return self.skipped
         if inventory.is_emergency:
             return _EMERGENCY
-        if inventory.fault:
-            return Readiness(False, NOT_WATCHING, inventory.fault)
+        if fault := inventory.fault:
+            is_withheld = inventory.objects.forbidden and inventory.pricer.has_expressions
+            return Readiness(False, NOT_WATCHING, f"no expression is evaluated: {fault}" if is_withheld else fault)
         if has_webhook and self._in_force_since == math.inf:
             why = self._webhook_fault or "the webhook is being installed"
             return Readiness(False, "WebhookNotInForce", why)
@@ -244,6 +246,8 @@ class Reporter:
         if overdue:
             why = f"the existing objects in {some_names(sorted(overdue))} are still being counted"
             return Readiness(False, NOT_CHARGED, why)
+        if reads_secrets(self._inventory.name, self._inventory.meter["spec"]):
+            return self._ready._replace(message=f"{self._ready.message}; {EXPRESSIONS_IGNORED}")
         if self._inventory.nodes.informer.forbidden:
             return self._ready._replace(message=self._ready.message + _WITHOUT_NODES)
         return self._ready

@@ -8,9 +8,10 @@ from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, WARN
 from apis.meta.unstructured import at, is_terminating
 from apis.meta.values import Object
-from quotaapi.kube.errors import KubeError
+from quotaapi.kube.errors import Forbidden, KubeError
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.claims import rule
+from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.evaluator import PricedObject, version_of
 from quotaapi.meter.pricing.extended_resources import SCHEDULER
@@ -25,6 +26,8 @@ async def price_request(
     Returns None if no quota needs to be reserved, for example because an update doesn't increase the
     price.
     """
+    if not await _may_evaluate(inventory, new):
+        raise refusals.unavailable(f"the meter needs permission to list and watch {inventory.name}")
     evaluator = inventory.evaluator
     limited = inventory.context.limited
     now_seconds = inventory.context.settings.unix_time()
@@ -72,6 +75,8 @@ async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
     context = inventory.context
     claim = inventory.claims.values.get(key_of(obj))
     try:
+        if not await _may_evaluate(inventory, obj):
+            return []
         found = await inventory.evaluator.current(obj, context.settings.unix_time())
     except KubeError:
         return []
@@ -79,6 +84,21 @@ async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
     if isinstance(amounts, str) or not amounts:
         return []
     return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
+
+
+async def _may_evaluate(inventory: Inventory, obj: Object) -> bool:
+    """Reports whether the Meter's expressions may see an object that was sent to the webhook. Raises KubeError.
+
+    They may if the meter could have listed the object itself (see `meter_access`). A working informer proves that.
+    Without one, for example just after the Meter has changed, the cluster is asked.
+    """
+    if not inventory.pricer.has_expressions or not inventory.objects.fault:
+        return True
+    try:
+        await read(inventory.context.cluster, inventory.resource, key_of(obj))
+    except Forbidden:
+        return False
+    return True
 
 
 def _devices(inventory: Inventory, priced: PricedObject, shared: set[str], *, is_for_pod: bool) -> frozenset[str]:

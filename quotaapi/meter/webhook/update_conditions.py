@@ -17,6 +17,7 @@ from typing import Final
 from admission.meter_pricing.program import FieldPath, Program
 from admission.meter_pricing.volume_claims import BETA_CLASS
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS, SERVICES, VOLUME_CLAIMS
+from apis.garden.v1beta1.metering.meter_access import evaluated_spec
 from apis.meta.encoding import codec
 from apis.meta.values import ReadOnlyObject
 
@@ -56,7 +57,7 @@ def update_condition(name: str, spec: ReadOnlyObject) -> str:
     `name` and `spec` are the Meter's name and spec. The result is empty if no update can change the price.
     """
     conditions = [_differs(value) for value in _BUILT_IN.get(name, ())]
-    if spec.get("charges"):
+    if evaluated_spec(name, spec).get("charges"):
         paths = sorted(Program(spec).paths)
         conditions += _of_content(name, paths)
         for path in paths:

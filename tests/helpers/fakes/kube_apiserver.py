@@ -45,6 +45,7 @@ class Served(NamedTuple):
 
 
 RESOURCES = {
+    "configmaps": Served("v1", "ConfigMap"),
     "events": Served("v1", "Event"),
     "namespaces": Served("v1", "Namespace", namespaced=False),
     "nodes": Served("v1", "Node", namespaced=False),

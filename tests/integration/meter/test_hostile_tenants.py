@@ -221,13 +221,13 @@ async def test_a_spent_budget_refuses_a_pod_whose_name_is_still_charged(metered:
 async def test_deleting_a_referenced_object_before_the_start_does_not_make_a_pod_free(metered: MeteredCluster) -> None:
     team = await metered.namespace({"cost": "100"})
     await metered.start_meter()
-    secrets = [{"apiVersion": "v1", "resource": "secrets"}]
+    configmaps = [{"apiVersion": "v1", "resource": "configmaps"}]
     await metered.enforce(
-        references=[{"name": "plan", "resources": secrets, "objectName": "object.metadata.name"}],
+        references=[{"name": "plan", "resources": configmaps, "objectName": "object.metadata.name"}],
         charges=[{"metrics": "{'cost': references.plan.price}"}],
     )
-    path = f"/api/v1/namespaces/{team}/secrets"
-    plan = a_core("Secret", "web", team) | {"price": 7}
+    path = f"/api/v1/namespaces/{team}/configmaps"
+    plan = a_core("ConfigMap", "web", team) | {"price": 7}
     assert (await metered.kube.request("POST", path, plan)).status == 201
     assert (await metered.create_pod("web", team)).status == 201
 

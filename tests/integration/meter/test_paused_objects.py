@@ -17,10 +17,10 @@ async def set_budget(metered: MeteredCluster, team: str, hours: str) -> None:
 async def test_a_paused_object_keeps_its_charge_and_cannot_resume(metered: MeteredCluster) -> None:
     team = await metered.namespace({GPU: "1"})
     await metered.start_meter()
-    await metered.enforce("secrets", charges=[{"metrics": f"{{'{GPU}': 1}}"}], pausedIf="object.type == 'paused'")
+    await metered.enforce("configmaps", charges=[{"metrics": f"{{'{GPU}': 1}}"}], pausedIf="object.type == 'paused'")
 
     async def change_type(new: str) -> int:
-        path = f"/api/v1/namespaces/{team}/secrets/cluster"
+        path = f"/api/v1/namespaces/{team}/configmaps/cluster"
         return (await metered.kube.request("PATCH", path, {"type": new})).status
 
     async def is_running() -> bool:
@@ -29,7 +29,7 @@ async def test_a_paused_object_keeps_its_charge_and_cannot_resume(metered: Meter
     async def is_paused() -> bool:
         return await states(metered, team) == {"cluster": "Pending"}
 
-    await create(metered, a_core("Secret", "cluster", team, type="awake"))
+    await create(metered, a_core("ConfigMap", "cluster", team, type="awake"))
     await until(is_running)
     await set_budget(metered, team, "1n")
     assert await change_type("paused") == 200

@@ -155,15 +155,15 @@ async def test_an_absurd_amount_or_a_failing_expression_makes_no_pod_free(metere
 async def test_large_referenced_objects_set_prices_but_take_no_memory(metered: MeteredCluster) -> None:
     team = await metered.namespace({"example.com/size": "5"})
     meter = await metered.start_meter()
-    secrets = [{"apiVersion": "v1", "resource": "secrets"}]
+    configmaps = [{"apiVersion": "v1", "resource": "configmaps"}]
     await metered.enforce(
-        references=[{"name": "plan", "resources": secrets, "objectName": "object.metadata.name"}],
+        references=[{"name": "plan", "resources": configmaps, "objectName": "object.metadata.name"}],
         charges=[{"metrics": "{'example.com/size': references.plan.size}"}],
     )
-    path = f"/api/v1/namespaces/{team}/secrets"
+    path = f"/api/v1/namespaces/{team}/configmaps"
     before = meter.resident_bytes
     for number in range(20):  # Each takes 18 MB when it is decoded.
-        plan = a_core("Secret", f"web-{number}", team) | {"size": 3, "padding": [{}] * 250_000}
+        plan = a_core("ConfigMap", f"web-{number}", team) | {"size": 3, "padding": [{}] * 250_000}
         assert (await metered.kube.request("POST", path, plan)).status == 201
 
     assert [(await metered.create_pod(f"web-{n}", team)).status for n in (19, 18)] == [201, 403]

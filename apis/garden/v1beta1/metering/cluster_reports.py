@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Sequence, Set
 from typing import NamedTuple
 
 from apis.garden.v1beta1.metering.meter import WARN
+from apis.garden.v1beta1.metering.meter_access import EXPRESSIONS_IGNORED, reads_secrets
 from apis.garden.v1beta1.metering.meter_status import (
     MAX_UNCONTROLLED,
     NO_CLUSTER,
@@ -131,7 +132,10 @@ def meter_status(meter: Object, reports: Sequence[ClusterReport]) -> Object:
     # A member that sends no heartbeats may have died since it said why.
     following = [report for report in deciding if report.is_hub or _is_heard(report.entry)] or deciding
     observed = {"observedGeneration": min(report.entry.get("observedGeneration", 0) for report in following)}
-    condition = derived_ready(meter, _verdict(deciding, reports), (report.entry for report in deciding))
+    status, reason, message = _verdict(deciding, reports)
+    if reads_secrets(meter["metadata"]["name"], meter.get("spec")):
+        message += f"; {EXPRESSIONS_IGNORED}"
+    condition = derived_ready(meter, (status, reason, message), (report.entry for report in deciding))
     return {"conditions": [condition | observed], **observed, **_counts(meter, [report.entry for report in reports])}
 
 

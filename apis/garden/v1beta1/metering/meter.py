@@ -10,6 +10,7 @@ from typing import Final
 from apis.garden.v1beta1.common.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS
 from apis.garden.v1beta1.metering.claim_owners import meter_name as meter_name
+from apis.garden.v1beta1.metering.meter_access import secret_errors
 from apis.garden.v1beta1.metering.meter_charges import CHARGES, PAUSED_IF, REFERENCES, VARIABLES, charge_errors
 from apis.garden.v1beta1.metering.meter_prices import PRICES, increase_errors, price_errors, price_warnings
 from apis.garden.v1beta1.metering.meter_status import NO_CLUSTER, STATUS, derived_ready, ready_condition
@@ -162,6 +163,9 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
         for message in label_key(key) if type(key) is str else ():
             yield field_errors.invalid(f"spec.labels[{number}]", key, message)
     yield from charge_errors(new)
+    # A stored Meter that reads Secrets still has to get its status, and to lose its finalizers.
+    if at(new, "spec") != at(old, "spec"):
+        yield from secret_errors(text_at(new, "metadata", "name"), at(new, "spec"))
     of_pods = text_at(new, "metadata", "name") == PODS
     yield from price_errors(list_at(new, "spec", "prices"), of_pods=of_pods)
     if old is not None:

@@ -81,14 +81,14 @@ async def test_a_meter_with_an_unknown_value_still_checks_requests() -> None:
     server = Unvalidated(
         a_metered_cluster(action="Audit"),
         a_meter("pods", action="Audit", failurePolicy="Queue"),
-        a_meter("secrets", action="Deny", charges=[{"metrics": "newFunction(object)"}]),
+        a_meter("configmaps", action="Deny", charges=[{"metrics": "newFunction(object)"}]),
         a_meter("services", action="Deny", namespaceSelector=NEW_SELECTOR | known),
     )
     async with running(server) as service:
         await until(lambda: service.synced)
 
         selectors = {found.name: found.namespace_selector for found in service.resources if found.fails_closed}
-        assert selectors.keys() == {"pods", "secrets", "services"}
+        assert selectors.keys() == {"pods", "configmaps", "services"}
         assert selectors["services"] == known
 
 
