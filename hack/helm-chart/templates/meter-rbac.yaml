@@ -47,6 +47,7 @@ rules:
   resources: ["apiservices"]
   resourceNames: ["v1beta1.garden.sapcloud.io"]
   verbs: ["list"]
+# A webhook can capture Secrets and tokens, so this makes the meter as powerful as a cluster administrator.
 - apiGroups: ["admissionregistration.k8s.io"]
   resources: ["validatingwebhookconfigurations"]
   resourceNames: ["quotaapi-meter"]
@@ -76,7 +77,6 @@ rules:
 - apiGroups: [""]
   resources: ["secrets"]
   resourceNames: ["quotaapi-meter"]
-  # Without delete, or it could replace the Secret by one that holds the token of another ServiceAccount.
   verbs: ["get", "list", "watch", "create", "update", "patch"]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
