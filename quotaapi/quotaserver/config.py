@@ -56,7 +56,7 @@ class QuotaConfig(Config):
     max_objects_per_namespace: int = 500
     max_claims_per_namespace: int = 5000
     protected_finalizers: Sequence[str] = ("gardener",)
-    namespace_metrics_max_quotas: int = 100
+    max_child_quota_series: int = 20_000
     currency: str = ""
     billing_labels: Sequence[str] = ("team", "department", "cost-center")
 

@@ -1,4 +1,10 @@
-"""Exports the usage and limits of quotas as Prometheus metrics. The values come from the watch cache."""
+"""Exports the usage and limits of quotas as Prometheus metrics. The values come from the watch cache.
+
+A quota has series for each of its metrics, and with `scope: project`, for each of its namespaces too. Department admins
+could multiply those until a scrape fails, and with it everyone's alerts. A single maximum wouldn't help, because one
+department could use it up. So the maximum applies separately to the child quotas that are stored in each namespace,
+which is where a department admin has their permissions. Only administrators create other quotas, so those have none.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -36,6 +42,9 @@ _ByQuota = Mapping[QuotaRef, Sequence[Record]]
 
 _DECISION_AGE = timedelta(hours=1)
 """How long a decision is reported. It outlasts a restart of Prometheus, and ends before Alertmanager repeats it."""
+
+_SERIES_PER_LIMIT = 2
+_SERIES_PER_BUDGET = 4
 
 _LABELS = ("quota_namespace", "quota", "workload_namespace", "metric")
 _USED = metrics.sampled(
@@ -111,17 +120,17 @@ _OMITTING = metrics.sampled(
 )
 _LEFT_OUT = metrics.sampled(
     "quotaapi_quotas_left_out",
-    "Number of quotas of scope `project` that are omitted because of `--namespace-metrics-max-quotas`.",
+    "Number of child quotas whose usage, limits and budgets are left out because of `--max-child-quota-series`. "
+    "Omitted if there are none.",
+    ("quota_namespace",),
 )
 
 
-def quota_metrics(reader: Reader, max_quotas: int, clock: Callable[[], datetime]) -> Iterator[Metric]:
+def quota_metrics(reader: Reader, max_series: int, clock: Callable[[], datetime]) -> Iterator[Metric]:
     """Returns the Prometheus metrics for the quotas that are currently cached.
 
-    The iterator decodes the quotas lazily, and may be consumed in another thread.
-
-    A quota with `scope: project` has separate series for every namespace. To limit the number of series,
-    these quotas are sorted by namespace and name, and only the first `max_quotas` report their usage.
+    The iterator decodes the quotas lazily, and may be consumed in another thread. `max_series` is the maximum number
+    of series for the limits and budgets of the child quotas in one namespace.
     """
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = [*(reader.cached(IDLE_SPENDING) or ()), *(reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ())]
@@ -130,7 +139,7 @@ def quota_metrics(reader: Reader, max_quotas: int, clock: Callable[[], datetime]
     requests = {name: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", str(name)) for name in names}
     evictions = {name: reader.by_index(QUOTA_CLAIM.plural, EVICTION_INDEX, str(name)) for name in names}
     return chain(
-        _families(quotas, usages, bindings, max_quotas, clock()),
+        _families(quotas, usages, bindings, max_series, clock()),
         _omitting(quotas, bindings),
         _pending(requests, evictions),
         _decisions(reader.cached(resource_prefix(QUOTA_REQUEST.plural)) or (), requests, clock()),
@@ -180,14 +189,14 @@ def _families(
     quotas: Sequence[Record],
     usages: Sequence[Record],
     bindings: Sequence[Sequence[Record]],
-    max_quotas: int,
+    max_series: int,
     now: datetime,
 ) -> Iterator[Metric]:
-    statuses: dict[tuple[str, str, str], Object] = {}
+    shared_statuses = {}
     ratios = {}
     ready = {}
     enforced = {}
-    per_namespace = []
+    views = []
     infos = {}
     periods = {}
     for record in quotas:
@@ -204,27 +213,39 @@ def _families(
         is_reported = has_selector or condition.get("status") == "False"
         if is_reported and condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:
             enforced[quota] = int(condition.get("status") == "True")
-        if obj["spec"].get("scope") == Scope.PROJECT:
-            per_namespace.append(record)
-        else:
-            statuses[*quota, ""] = obj.get("status") or {}
-    reported = [quota_view(record.key, record.object()) for record in per_namespace[:max_quotas]]
-    statuses.update(_namespace_statuses(reported, usages, bindings, now))
-    for declared, field in ((_USED, "used"), (_HARD, "hard")):
-        yield declared.by(
-            {
-                (*labels, metric): nanos_of(amount) / NANOS
-                for labels, status in statuses.items()
-                for metric, amount in (status.get(field) or {}).items()
-            }
-        )
+        views.append(quota_view(record.key, obj))
+        if obj["spec"].get("scope") != Scope.PROJECT:
+            shared_statuses[quota] = obj.get("status") or {}
+    left_out = _left_out(views, usages, max_series)
+    statuses = {(*quota, ""): status for quota, status in shared_statuses.items() if quota not in left_out}
+    per_namespace = [view for view in views if view.scope is Scope.PROJECT and view.ref not in left_out]
+    statuses.update(_namespace_statuses(per_namespace, usages, bindings, now))
+    yield from _limits(statuses)
     yield from _budgets(statuses, now)
     yield _BUDGET_PERIOD.by(periods)
     yield _INFO.by(infos)
     yield _WARN_RATIO.by(ratios)
     yield _READY.by(ready)
     yield _ENFORCED.by(enforced)
-    yield _LEFT_OUT.of(len(per_namespace) - len(reported))
+    yield _LEFT_OUT.by(dict(Counter((quota.namespace,) for quota in left_out).items()))
+
+
+def _left_out(quotas: Sequence[QuotaView], usages: Sequence[Record], max_series: int) -> set[QuotaRef]:
+    """Returns the child quotas that would take their namespace above `max_series`. The smallest ones are kept."""
+    namespace_counts = Counter(record.key.rpartition("/")[2] for record in usages)
+
+    def series_of(quota: QuotaView) -> int:
+        copies = namespace_counts[usage_name(*quota.ref)] if quota.scope is Scope.PROJECT else 1
+        budgets = quota.budget.limits if quota.budget else ()
+        return copies * (_SERIES_PER_LIMIT * len(quota.limits) + _SERIES_PER_BUDGET * len(budgets))
+
+    totals = Counter[str]()
+    left_out = set()
+    for child in sorted((quota for quota in quotas if quota.parent), key=series_of):
+        totals[child.namespace] += series_of(child)
+        if totals[child.namespace] > max_series:
+            left_out.add(child.ref)
+    return left_out
 
 
 def _namespace_statuses(
@@ -251,6 +272,17 @@ def _namespace_statuses(
             spending = total_spending(record.header, quota.uid, millis_of(now))
             current = spending.advanced(millis_of(now)).for_quota(quota.uid)
             yield labels, {"budget": budget_status(quota.budget, current, quota.warn_at)}
+
+
+def _limits(statuses: Mapping[tuple[str, str, str], Object]) -> Iterator[Metric]:
+    for declared, field in ((_USED, "used"), (_HARD, "hard")):
+        yield declared.by(
+            {
+                (*labels, metric): nanos_of(amount) / NANOS
+                for labels, status in statuses.items()
+                for metric, amount in (status.get(field) or {}).items()
+            }
+        )
 
 
 def _budgets(statuses: Mapping[tuple[str, str, str], Object], now: datetime) -> Iterator[Metric]:

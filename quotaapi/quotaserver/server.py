@@ -162,7 +162,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator), HeartbeatCollector(reader, server.clock)],
         slow_metrics=lambda: chain(
-            quota_metrics(reader, config.namespace_metrics_max_quotas, server.clock), recorder.metrics()
+            quota_metrics(reader, config.max_child_quota_series, server.clock), recorder.metrics()
         ),
         newest_time=partial(newest_time, reader),
         routine_subresources=("status", "heartbeat"),

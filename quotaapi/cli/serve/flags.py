@@ -206,11 +206,11 @@ def _add_quota_flags(add: _Add) -> None:
         f"every day (default team,department,cost-center; at most {_MAX_BILLING_LABELS})",
     )
     add(
-        "--namespace-metrics-max-quotas",
+        "--max-child-quota-series",
         type=non_negative,
         metavar="N",
-        help="maximum number of quotas of scope project for which /metrics reports the usage of "
-        "each namespace (default 100)",
+        help="maximum number of series in /metrics for the limits and budgets of the child quotas "
+        "that are stored in one namespace (default 20000)",
     )
     add(
         "--quota-workers",

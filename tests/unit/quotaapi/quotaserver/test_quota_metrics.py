@@ -57,9 +57,9 @@ def usage(namespace: str, of: str, scope: str = "project") -> Object:
     return {**made, "status": status}
 
 
-def scrape(cached: Cached, max_quotas: int = 10) -> dict[tuple[str, ...], float]:
+def scrape(cached: Cached, max_series: int = 10) -> dict[tuple[str, ...], float]:
     """Returns the values by metric name and label values."""
-    families = quota_metrics(cached, max_quotas, lambda: datetime.now(UTC))  # type: ignore[arg-type]
+    families = quota_metrics(cached, max_series, lambda: datetime.now(UTC))  # type: ignore[arg-type]
     return {(s.name, *s.labels.values()): s.value for family in families for s in family.samples}
 
 
@@ -78,21 +78,36 @@ def test_amounts_are_numbers_in_the_unit_of_the_metric() -> None:
     assert found["quotaapi_quota_warn_ratio", "garden-trial", "total"] == 0.8
 
 
-@pytest.mark.parametrize(("most", "reported", "left_out"), [(0, [], 2), (1, ["a"], 1), (2, ["a", "b"], 0)])
-def test_namespaces_are_reported_for_a_limited_number_of_quotas(most, reported, left_out) -> None:
+def child(name: str, namespace: str = "garden-trial", scope: str = "project") -> Object:
+    return a_quota(name=name, namespace=namespace, scope=scope, selects={}, parent="platform/company")
+
+
+@pytest.mark.parametrize("scope", ["project", "shared"])
+def test_a_department_cannot_displace_the_series_of_another(scope: str) -> None:
+    status = {"status": {"hard": {"cpu": "20"}}}
+    crowd = [child(f"child-{number}", "a-department", scope) | status for number in range(100)]
+
+    found = scrape(Cached(*crowd, child("team"), usage("blue", "team")), max_series=10)
+
+    assert found["quotaapi_quota_used", "garden-trial", "team", "blue", "cpu"] == 1.5
+    assert len(named(found, "quotaapi_quota_hard")) <= 6
+
+
+@pytest.mark.parametrize(("most", "reported"), [(0, {"top"}), (5, {"top", "small"}), (6, {"top", "small", "large"})])
+def test_the_largest_child_quotas_are_left_out_first(most: int, reported: set[str]) -> None:
     cached = Cached(
-        per_namespace_quota("a"),
-        per_namespace_quota("b"),
-        usage("blue", "a"),
-        usage("blue", "b"),
+        per_namespace_quota("top"),
+        child("large"),
+        child("small"),
+        *(usage("blue", name) for name in ("top", "large", "small")),
+        usage("red", "large"),
         usage("red", "total", scope="secret"),
     )
 
     found = scrape(cached, most)
 
-    used = named(found, "quotaapi_quota_used")
-    assert used == [("garden-trial", name, "blue", "cpu") for name in reported]
-    assert found[("quotaapi_quotas_left_out",)] == left_out
+    assert {name for _, name, *_ in named(found, "quotaapi_quota_used")} == reported
+    assert found.get(("quotaapi_quotas_left_out", "garden-trial"), 0) == 3 - len(reported)
 
 
 def test_namespaces_are_reported_for_a_quota_with_the_longest_name() -> None:
