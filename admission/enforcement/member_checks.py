@@ -28,7 +28,10 @@ def member_namespaces(
             yield Verdict("False", NamespaceReason.LABELS_DIFFER.value, message)
         else:
             yield Verdict("True", METERED, message)
-    if unmetered := clusters_with(NamespaceReason.NOT_METERED):
+    only_in_members = meter.member_findings.get(NamespaceReason.NOT_METERED, {}).get(quota_key(quota), set())
+    unmetered = metering.able_to_charge(quota_key(quota), namespaces, meter, only_in_members)
+    unmetered |= clusters_with(NamespaceReason.NOT_METERED)
+    if unmetered:
         message = f"one of the quota's namespaces is not metered in {named_clusters(unmetered)}: {_see(unmetered)}"
         # These members may charge the namespace. They needn't have claims, because an unmetered namespace gets none.
         yield Verdict("False", "NamespacesNotMetered", message)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Container, Iterable, Mapping, 
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import filterfalse
-from typing import Final
+from typing import Final, NamedTuple
 
 from admission.enforcement.heartbeats import Heartbeat
 from admission.enforcement.volume_checks import VolumeMetrics
@@ -12,7 +12,7 @@ from admission.meter_pricing.charged_metrics import ChargedMetrics, charged_metr
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, COST, canonical_metric, is_fixed_name
 from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, excluded_namespaces
-from apis.garden.v1beta1.metering.member_namespaces import may_omit_bypasses
+from apis.garden.v1beta1.metering.member_namespaces import NamespaceReason, may_omit_bypasses
 from apis.garden.v1beta1.metering.meter import NODES, PODS, RESOURCE_CLAIMS
 from apis.garden.v1beta1.metering.meter_status import (
     EMERGENCY_SWITCH,
@@ -31,6 +31,17 @@ from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 
 UNREADY_GRACE_PERIOD: Final = timedelta(minutes=2)
+
+
+class UnmeteredNamespace(NamedTuple):
+    """A namespace that a member should meter, but doesn't. `name` is its name on the hub, where it may not exist.
+
+    `quota` is the `namespace/name` of a quota whose labels it only has in the member, or is empty.
+    """
+
+    cluster: str
+    name: str
+    quota: str
 
 
 class MeterState:
@@ -75,6 +86,7 @@ class MeterState:
         self.device_class_metrics = _device_class_metrics(shared)
         self.uncounted = _uncounted(shared)
         self.member_findings = _member_findings(shared)
+        self.unmetered = _unmetered(shared)
         self.with_unlisted_findings = {report.cluster for report in shared if may_omit_bypasses(report.namespaces)}
         created = meter["metadata"]["creationTimestamp"]
         overall = ready_condition(meter["status"])
@@ -133,6 +145,17 @@ def _member_findings(reports: Iterable[ClusterReport]) -> dict[str, dict[str, se
             quota = finding.get("quotaRef")
             subject = object_key(QUOTA.plural, quota["namespace"], quota["name"]) if quota else finding["chargedTo"]
             found.setdefault(finding["reason"], {}).setdefault(subject, set()).add(report.cluster)
+    return found
+
+
+def _unmetered(reports: Iterable[ClusterReport]) -> set[UnmeteredNamespace]:
+    found = set()
+    for report in reports:
+        for finding in report.namespaces:
+            if finding["reason"] == NamespaceReason.NOT_METERED and report.speaks_for(finding["chargedTo"]):
+                ref = finding.get("quotaRef")
+                quota = f"{ref['namespace']}/{ref['name']}" if ref else ""
+                found.add(UnmeteredNamespace(report.cluster, finding["chargedTo"], quota))
     return found
 
 

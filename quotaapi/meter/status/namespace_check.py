@@ -15,6 +15,7 @@ from apis.garden.v1beta1.metering.meteredcluster import CHARGE_TO, restriction_o
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
 from apis.kubernetes.namespaces import NAME_LABEL
 from quotaapi.kube.controller_loop import Again, ControllerLoop
+from quotaapi.kube.keys import Key
 from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.cluster.namespaces import Labels
 from quotaapi.meter.inventory.cache import Inventory
@@ -28,8 +29,8 @@ _MISTAKES: Final = {
     NamespaceReason.MISSING: f"the hub has no namespace for {{}}: create it there, or set the label {CHARGE_TO} here",
     NamespaceReason.TERMINATING: f"the hub's namespace for {{}} is being deleted: set the label {CHARGE_TO} here, "
     "or delete the namespace here too",
-    NamespaceReason.NOT_METERED: "a Meter selects the hub's namespace for {}, but not the one here: add the Meter's "
-    f"label here, which by default is {METERED_LABEL}=true",
+    NamespaceReason.NOT_METERED: "a Meter doesn't select {} here, despite a quota's labels or a metered namespace on "
+    f"the hub: add the Meter's label here, which by default is {METERED_LABEL}=true",
     NamespaceReason.FAILS_OPEN_ONLY_ON_HUB: "the hub's namespace for {} fails open, but the one here doesn't: add the "
     f"label {FAILURE_POLICY_LABEL}={IGNORE} here, or give it the value {FAIL} if the difference is intended",
 }
@@ -77,10 +78,16 @@ class NamespaceCheck:
         def finding(reason: NamespaceReason) -> RawMemberNamespace:
             return {"name": name, "chargedTo": context.namespaces.charged_to(name), "reason": reason.value}
 
+        def for_missed_quotas(reason: NamespaceReason) -> Iterator[RawMemberNamespace]:
+            for quota in self._missed_quotas(labels, on_hub.labels if on_hub else {NAME_LABEL: name}):
+                yield {**finding(reason), "quotaRef": {"namespace": quota.namespace, "name": quota.name}}
+
         active = [inventory for inventory in inventories if inventory.scope.selects(name, labels, has_claim=False)]
         idle = [inventory.scope for inventory in inventories if inventory not in active]
         if on_hub and any(scope.selects(name, on_hub.labels, has_claim=False) for scope in idle):
             yield finding(NamespaceReason.NOT_METERED)
+        elif idle and not active and name not in context.settings.excluded_namespaces:
+            yield from for_missed_quotas(NamespaceReason.NOT_METERED)
         if not active:
             return
         if on_hub is None or on_hub.is_terminating:
@@ -92,20 +99,22 @@ class NamespaceCheck:
             yield finding(NamespaceReason.FAILS_OPEN)
         elif needs_label and policy != FAIL and on_hub.labels.get(FAILURE_POLICY_LABEL) == IGNORE:
             yield finding(NamespaceReason.FAILS_OPEN_ONLY_ON_HUB)
+        yield from for_missed_quotas(NamespaceReason.LABELS_DIFFER)
+
+    def _missed_quotas(self, labels: Labels, hub_labels: Labels) -> Iterator[Key]:
+        """Yields the quotas that would only select the hub's namespace if it also had the member's labels."""
+        context = self._context
         added = {key: value for key, value in labels.items() if key not in (NAME_LABEL, CHARGE_TO)}
-        combined = {**on_hub.labels, **added}
-        for quota in sorted(context.quotas) if combined != on_hub.labels else ():
-            if context.quota_selects(quota, combined) and not context.quota_selects(quota, on_hub.labels):
-                yield {
-                    **finding(NamespaceReason.LABELS_DIFFER),
-                    "quotaRef": {"namespace": quota.namespace, "name": quota.name},
-                }
+        combined = {**hub_labels, **added}
+        for quota in sorted(context.quotas) if combined != hub_labels else ():
+            if context.quota_selects(quota, combined) and not context.quota_selects(quota, hub_labels):
+                yield quota
 
 
 def _is_unrelated(finding: RawMemberNamespace, restriction: Set[str]) -> bool:
     """Reports whether a namespace is rightly unmetered, because the member may not charge its namesake on the hub."""
     is_forbidden = bool(restriction) and finding["chargedTo"] not in restriction
-    return is_forbidden and finding["reason"] == NamespaceReason.NOT_METERED
+    return is_forbidden and finding["reason"] == NamespaceReason.NOT_METERED and "quotaRef" not in finding
 
 
 def _condition(found: Sequence[RawMemberNamespace]) -> Readiness:

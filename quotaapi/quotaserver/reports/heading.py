@@ -3,15 +3,20 @@
 from collections.abc import Iterable
 from datetime import date, datetime
 
+from admission.enforcement.meter_checks import named_clusters
 from admission.enforcement.metering import UNREADY_GRACE_PERIOD, Metering, MeterState
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import QuotaView
+from apis.garden.storage_keys import namespace_ledgers_prefix
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST, is_fixed_name
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
-from apis.garden.v1beta1.reports.groupings import LABEL_PREFIX
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, LABEL_PREFIX
 from apis.garden.v1beta1.reports.parameters import Unit, unit_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
+from quotaapi.apiserver.pacing import pause
+from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.scope import Access, ReportScope
 from quotaapi.quotaserver.reports.serving import ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
@@ -42,7 +47,7 @@ def heading(
 
 
 async def warnings(sources: ReportSources, request: ReportRequest, group_by: str, last_day: date) -> list[str]:
-    """Returns warnings about labels that aren't recorded, and Meters that became unready by `last_day`."""
+    """Returns warnings about unrecorded labels, unmetered namespaces, and Meters that became unready by `last_day`."""
     keys = {request.scope.label[0]} if request.scope.label else set()
     if group_by.startswith(LABEL_PREFIX):
         keys.add(group_by.removeprefix(LABEL_PREFIX))
@@ -53,6 +58,7 @@ async def warnings(sources: ReportSources, request: ReportRequest, group_by: str
         for key in sorted(keys.difference(sources.billing_labels))
     ]
     metering = await sources.metered.metering(cached=True)
+    found += await _unmetered_in_members(sources, request.scope, metering)
     return found + [
         f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so usage and spending "
         f"from then on may be wrong: an administrator can run `kubectl describe meter {meter.name}` for details"
@@ -61,6 +67,44 @@ async def warnings(sources: ReportSources, request: ReportRequest, group_by: str
         and since + UNREADY_GRACE_PERIOD <= request.now
         and since.date() <= last_day
     ]
+
+
+async def _unmetered_in_members(sources: ReportSources, scope: ReportScope, metering: Metering) -> list[str]:
+    """Returns warnings about the members' unmetered namespaces. Nobody knows since when, so past bills get them too."""
+    meter = next(iter(metering.meters.values()), None)  # A member's findings are the same for every Meter.
+    if meter is None:
+        return []
+    key = QuotaRef.parse(scope.quota).key if scope.quota and scope.access is not Access.NAMESPACE else ""
+
+    def concerned(clusters: set[str]) -> set[str]:
+        return metering.able_to_charge(key, [scope.namespace], meter, clusters) if key or scope.namespace else clusters
+
+    covered = []
+    for namespace in meter.unmetered:
+        has_quotas_labels = bool(key) and namespace.quota == scope.quota and scope.namespace in ("", namespace.name)
+        if _covers(sources, scope, namespace.name) or (has_quotas_labels and concerned({namespace.cluster})):
+            covered.append(namespace)
+        await pause()
+    names = some_names(sorted({namespace.name for namespace in covered}))
+    problems = {
+        f"objects that belong to {names} are not metered": {namespace.cluster for namespace in covered},
+        "more namespaces bypass their quotas than can be listed": concerned(meter.with_unlisted_findings),
+    }
+    return [
+        f"in {named_clusters(clusters)}, {problem}, so usage and spending may be too low: "
+        f"an administrator can run `kubectl describe meteredcluster {min(clusters)}` for details"
+        for problem, clusters in problems.items()
+        if clusters
+    ]
+
+
+def _covers(sources: ReportSources, scope: ReportScope, namespace: str) -> bool:
+    """Reports whether a report would include a namespace's usage today, even if the namespace has never had any."""
+    if not (scope.quota or scope.label):
+        return scope.namespace in ("", namespace)
+    ledgers = sources.cached(namespace_ledgers_prefix(namespace)) if namespace else ()
+    owners = {namespace: sources.views.selection(ledgers[0]).owners} if ledgers else {}
+    return any(included_accounts(scope, BY_NAMESPACE, owners))
 
 
 def _unready_since(meter: MeterState, metering: Metering, scope: ReportScope) -> datetime | None:

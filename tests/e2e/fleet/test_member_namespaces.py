@@ -20,6 +20,7 @@ from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.metering import create_pod, pods_in
 from tests.helpers.objects.builders import a_core, a_meter, a_pod
 from tests.helpers.server.process import GROUP_PATH
+from tests.helpers.server.python_process import python
 from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
@@ -52,6 +53,8 @@ async def test_the_status_names_the_namespaces_that_do_not_match(cluster, meteri
         "orphan": METERED | {CHARGE_TO: doomed},
         "open": METERED | {CHARGE_TO: home, FAILURE_POLICY_LABEL: "Ignore"},
         "forgotten": {CHARGE_TO: elsewhere},
+        "unmetered": {"team": team.name},
+        "unrelated": {"team": "without-quota"},
     }.items():
         add_namespace(east.cluster, name, labels)
     metering.enforce(METER)
@@ -67,11 +70,16 @@ async def test_the_status_names_the_namespaces_that_do_not_match(cluster, meteri
         "mislabelled": "LabelsDiffer",
         "orphan": "TerminatingOnHub",
         "forgotten": "NotMetered",
+        "unmetered": "NotMetered",
     }
     cluster.wait(lambda: listed() == mistakes | {"open": "FailsOpen"})
     assert mentions(namespaces_condition(cluster.get("meteredcluster/east"))["message"], *mistakes)
     cluster.wait(lambda: text_at(enforced_condition(team.quota()), "reason") == "LabelsDiffer")
     cluster.wait(lambda: text_at(enforced_condition(other.quota()), "reason") == "NamespacesNotMetered")
+    doctor = python.run("-m", "quotaapi", "doctor", f"--kubeconfig={cluster.admin}")
+    assert any(mentions(line, "error", "east", "unmetered") for line in doctor.stdout.splitlines()), doctor.stdout
+    (bill,) = (await api.request("GET", f"namespaces/{elsewhere}/bills")).body["items"]
+    assert any(mentions(warning, "east", elsewhere, "not metered") for warning in bill["warnings"])
 
     east.cluster.kubectl("label", "namespace", "--overwrite", *mistakes, f"{CHARGE_TO}={home}", "fleet=metered")
 

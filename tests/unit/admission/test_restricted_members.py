@@ -44,6 +44,7 @@ def finding(reason: str, namespace: str, **fields: object) -> Object:
         (finding("LabelsDiffer", "shop", quotaRef=QUOTA), "LabelsDiffer"),
         (finding("LabelsDiffer", "maps", quotaRef=QUOTA), "LabelsDiffer"),
         (finding("NotMetered", "shop"), "NamespacesNotMetered"),
+        (finding("NotMetered", "maps", quotaRef=QUOTA), "NamespacesNotMetered"),
         (finding("FailsOpen", "shop"), "FailsOpen"),
     ],
 )

@@ -38,12 +38,15 @@ MEMBER_NAMESPACES: Final = ListOf(
             "reason": String(
                 doc="`MissingOnHub` and `TerminatingOnHub` describe the hub's namespace, and mean that new objects are "
                 "refused. `LabelsDiffer` means that a quota would select the hub's namespace if that had the member's "
-                "labels. `NotMetered` means that a Meter selects the namespace only on the hub. `FailsOpen` is no "
+                "labels. `NotMetered` means that a Meter selects the namespace only on the hub, or that no Meter "
+                "selects it although it has a quota's labels. `FailsOpen` is no "
                 "mistake: the namespace's objects are admitted during an outage. `FailsOpenOnlyOnHub` means that "
                 "they are refused, because only the hub's namespace has the label for that.",
                 max_length=63,
             ),
-            "quotaRef": quota_reference("For `LabelsDiffer`, the quota that doesn't apply.", immutable=False),
+            "quotaRef": quota_reference(
+                "The quota whose labels the namespace only has in the member.", immutable=False
+            ),
         },
         required=("name", "chargedTo", "reason"),
     ),

@@ -6,6 +6,7 @@ import pytest
 
 from admission.enforcement.metering import Metering
 from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.metering.member_namespaces import MAX_LISTED
 from apis.meta.errors import StatusError
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from tests.helpers.fakes.meter_states import a_member, a_meter_state, state_in
@@ -54,6 +55,28 @@ async def test_trouble_in_one_namespace_only_warns_in_the_reports_that_cover_it(
         reports = [await world.usage(**scope) for scope in scopes]
 
     assert [len(report["warnings"]) for report in reports] == [1, 1, 1, 0, 0]
+
+
+@pytest.mark.parametrize(
+    ("findings", "warned"),
+    [
+        ([{"chargedTo": "shop"}], [1, 1, 1, 0, 0]),
+        ([{"chargedTo": "idle"}], [1, 0, 1, 0, 0]),
+        ([{"chargedTo": "only-there", "quotaRef": {"namespace": "platform", "name": "sales"}}], [1, 0, 1, 0, 0]),
+        ([{"chargedTo": "loose"}] * MAX_LISTED, [2, 1, 1, 1, 1]),
+    ],
+)
+async def test_a_namespace_that_a_member_does_not_meter_gets_a_warning(world: World, findings, warned) -> None:
+    await world.create_namespace("idle", "", department="sales")
+    await world.follow("idle")
+    member = a_member("*", namespaces=[{"name": "work", "reason": "NotMetered"} | finding for finding in findings])
+    metering = Metering({"pods": state_in(member)}, has_profiles=False, now=world.now)
+    scopes = [{}, {"within": "shop"}, {"quota": "platform/sales"}, {"within": "vision"}, {"quota": RESEARCH}]
+
+    with patch.object(MeteredClusterReader, "metering", return_value=metering):
+        for read in (world.bill, world.usage):
+            reports = [await read(**scope) for scope in scopes]
+            assert [sum("west" in warning for warning in report["warnings"]) for report in reports] == warned
 
 
 @pytest.mark.parametrize("selector", ["labelSelector=team", "fieldSelector=metadata.name%3Dx"])
