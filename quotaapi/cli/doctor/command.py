@@ -22,6 +22,7 @@ from quotaapi.cli.doctor.findings import NEEDS_API, TAKING_EFFECT, Finding, Seve
 from quotaapi.cli.doctor.state import ClusterState, read_state
 from quotaapi.cli.doctor.waking import wake_workloads
 from quotaapi.cli.parser import CommandParser
+from quotaapi.console.text.display import one_line
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError
 from quotaapi.kube.kube_api import ClusterAccessError
@@ -98,7 +99,7 @@ def run(arguments: Sequence[str]) -> int:
         state = asyncio.run(_read(options))
     except (ClusterAccessError, KubeError) as error:
         hint = ". Run this command as a cluster administrator" if isinstance(error, Forbidden) else ""
-        print(f"quotaapi doctor: cannot read the cluster: {error}{hint}", file=sys.stderr)
+        print(f"quotaapi doctor: cannot read the cluster: {one_line(str(error))}{hint}", file=sys.stderr)
         return 2
     return _report(state, overrides_of(options).context)
 
@@ -153,6 +154,7 @@ def _print_notes(state: ClusterState, findings: Sequence[Finding], context: str)
 
 
 def _print(title: str, finding: Finding) -> None:
-    print(f"{finding.severity:8} {title}: {finding.problem}")
+    """Prints a finding. It may quote a tenant or a member, who must not be able to imitate a command of ours."""
+    print(f"{finding.severity:8} {title}: {one_line(' '.join(finding.problem.split()))}")
     for line in (*finding.remedy.splitlines(), *(f"$ {command}" for command in finding.commands)):
-        print(f"{'':8} {line}")
+        print(f"{'':8} {one_line(line)}")

@@ -19,6 +19,7 @@ class Finding:
     """A problem and its remedy. `reason` identifies the kind of problem, like the reason of a condition.
 
     `commands` are the shell commands that belong to the remedy. They contain no placeholders.
+    Only `remedy` is printed on several lines, so pass any text that it quotes through `one_line`.
     """
 
     severity: Severity

@@ -20,6 +20,7 @@ from quotaapi.cli.doctor.dependencies import critical_daemon_sets, dependencies,
 from quotaapi.cli.doctor.findings import NEEDS_API, NEEDS_WEBHOOK, TAKING_EFFECT, Finding, error, skipped, warning
 from quotaapi.cli.doctor.serving_checks import is_meter_down
 from quotaapi.cli.doctor.state import DELETION_POLICY, METER, SERVERS, ClusterState
+from quotaapi.console.text.display import one_line
 
 _EXCLUSION_HINT: Final = "Pods in that namespace are then neither limited nor billed."
 
@@ -177,7 +178,7 @@ def check_quotas(state: ClusterState) -> Iterator[Finding]:
     for messages in by_reason.values():
         names = sorted(messages)
         problem = f"These quotas may not be enforced: {some_names(names)}."
-        remedy = f"For {names[0]}, {messages[names[0]]}."
+        remedy = f"For {names[0]}, {one_line(messages[names[0]])}."
         if len(names) > 1:
             remedy += " For the others, see `kubectl describe squota -n NAMESPACE NAME`."
         yield warning("NotEnforced", problem, remedy)

@@ -13,7 +13,7 @@ from apis.meta.unstructured import own_namespace
 from quotaapi.cli.doctor.findings import Finding, skipped, warning
 from quotaapi.cli.doctor.state import ClusterState
 from quotaapi.console.plugin.why.backoff import LONGEST_WAIT, Backoff, wake_command
-from quotaapi.console.text.display import visible
+from quotaapi.console.text.display import one_line
 
 
 def check_workloads(state: ClusterState) -> Iterator[Finding]:
@@ -40,19 +40,14 @@ def check_workloads(state: ClusterState) -> Iterator[Finding]:
     for backoff, reason in retries.refused:
         yield warning(
             "WorkloadRefused",
-            f"The meter refuses the pods of {workload_name(backoff)}: {_one_line(reason)}.",
+            f"The meter refuses the pods of {workload_name(backoff)}: {reason}.",
             "Once that is fixed, make its controller retry:",
             wake_command(own_namespace(backoff.controller), [backoff]),
         )
     if retries.error:
-        yield skipped(f"Not all workloads were checked: {_one_line(retries.error)}.")
+        yield skipped(f"Not all workloads were checked: {retries.error}.")
 
 
 def workload_name(backoff: Backoff) -> str:
     """Returns a name such as `Deployment/web in shop`, which is safe to print."""
-    return f"{_one_line(backoff.title)} in {own_namespace(backoff.controller)}"
-
-
-def _one_line(text: str) -> str:
-    """Keeps text that a tenant has written from imitating a command of ours."""
-    return visible(" ".join(text.split()))
+    return f"{one_line(backoff.title)} in {own_namespace(backoff.controller)}"

@@ -66,7 +66,8 @@ async def _run(options: Options, clock: Clock) -> int:
             await refuse_member(session.client, session.namespace)
             return await _COMMANDS[options.command](session, options)
         except KubeError as error:
-            note("Error: " + "\n  ".join(fault.with_path for fault in faults(error, session.server, {})))
+            for number, fault in enumerate(faults(error, session.server, {})):
+                note(("  " if number else "Error: ") + fault.with_path)
             return 1
 
 

@@ -32,7 +32,7 @@ from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.suggest import read_suggestions
 from quotaapi.console.readers.usage_reports import read_usage
-from quotaapi.console.text.display import time_words
+from quotaapi.console.text.display import one_line, time_words
 from quotaapi.controllers.manager import run_controllers, start_serving
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
@@ -145,7 +145,7 @@ async def _show(
         service = MeterService(cluster, server, settings)
         (await stack.enter_async_context(asyncio.TaskGroup())).create_task(service.run())
         uncounted = await counting.until_counted(server, service)
-        print(*uncounted, f"\n{_HEADING}", sep="\n", flush=True)
+        print(*map(one_line, uncounted), f"\n{_HEADING}", sep="\n", flush=True)
         print_summary(await read_usage(Session(server, namespace=""), SUMMARY_QUERY))
         suggested = await _suggest(server, cluster, options) if options.suggest else ""
         notice = f"Observing {name} since {since}. Nothing is limited or changed there."

@@ -1,8 +1,10 @@
-"""Writes tables as CSV that is safe to open in a spreadsheet."""
+"""Writes tables as CSV that is safe to open in a spreadsheet, or to print on a terminal."""
 
 import re
 from collections.abc import Iterable
 from typing import Final
+
+from quotaapi.console.text.display import one_line
 
 _FORMULA: Final = re.compile(r"\s*[=+\-@\uff1d\uff0b\uff0d\uff20]|[\t\r\n]")
 """Matches the start of a cell that a spreadsheet would evaluate as a formula, including the full-width characters."""
@@ -27,5 +29,5 @@ def _field(cell: object) -> str:
     text = str(cell)
     if _FORMULA.match(text) and not _NUMBER.fullmatch(text):
         text = f"'{text}"
-    escaped = text.replace('"', '""')
+    escaped = one_line(text).replace('"', '""')
     return f'"{escaped}"'

@@ -152,6 +152,11 @@ def visible(text: str) -> str:
     )
 
 
+def one_line(text: str) -> str:
+    """Escapes text like `visible`, and turns newlines and tabs into spaces, so that it can't imitate other output."""
+    return visible(text).replace("\n", " ").replace("\t", " ")
+
+
 def day_text(day: date, today: date) -> str:
     """Formats a date as "24 Dec", and adds the year if it isn't the current one."""
     return f"{day.day} {day:%b}" + ("" if day.year == today.year else f" {day.year}")

@@ -164,7 +164,10 @@ def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
     """Prints a table for each bill that has rows."""
     for number, bill in enumerate(bill for bill in bills if bill.listed_rows):
         if view.headers:
-            view.line(("\n" if number else "") + _title(bill, period))
+            if number:
+                view.line("")
+            for line in _heading_lines(bill, period):
+                view.line(line)
         rows = _table(bill, wide=view.wide)
         # A line item can't be checked without all the columns up to its cost.
         keep = len(rows[0].keys() - {_CHANGE, "Correction"}) if bill.group_by == BY_ITEM else 2
@@ -173,13 +176,16 @@ def print_tables(bills: Sequence[Bill], period: DayRange, view: View) -> None:
             note("Several quotas can cover the same spending, so these rows have no total.")
 
 
-def _title(bill: Bill, period: DayRange) -> str:
+def _heading_lines(bill: Bill, period: DayRange) -> list[str]:
     title = f"Spent {period.preposition} {period.name} by {bill.coverage}"
     if not bill.earlier_corrections:
-        return title
+        return [title]
     unit = bill.unit(COST)
     earlier = _change_text(bill.earlier_corrections, unit)
-    return f"{title}: {amount_text(bill.spent, unit)}\nThe bill also has {earlier} of corrections for earlier periods."
+    return [
+        f"{title}: {amount_text(bill.spent, unit)}",
+        f"The bill also has {earlier} of corrections for earlier periods.",
+    ]
 
 
 def _later_corrections(bill: Bill) -> Iterator[str]:

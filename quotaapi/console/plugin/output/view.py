@@ -8,7 +8,7 @@ from typing import Final
 from rich.console import Console
 from rich.text import Text
 
-from quotaapi.console.text.display import visible
+from quotaapi.console.text.display import one_line, visible
 
 Row = Mapping[str, str]
 """A table row, which maps column names to the text of their cells."""
@@ -38,17 +38,23 @@ class View:
     def line(self, text: str, *, hanging: int = 0, style: str = "") -> None:
         """Prints text, wrapping it between words if the output is a terminal.
 
-        Continuation lines are indented by `hanging` spaces.
+        Continuation lines are indented by `hanging` spaces. A leading newline prints an empty line first. Other
+        newlines become spaces, because the text may quote a tenant or a member.
         """
-        for line in visible(text).split("\n"):
-            parts = [line]
-            if self.is_terminal and len(line) > self.width:
-                parts = textwrap.wrap(
-                    line, self.width, subsequent_indent=" " * hanging, break_long_words=False, break_on_hyphens=False
-                )
-            self.styled(Text("\n".join(parts), style=style))
+        if text.startswith("\n"):
+            self.styled(Text())
+        line = one_line(text.removeprefix("\n"))
+        parts = [line]
+        if self.is_terminal and len(line) > self.width:
+            parts = textwrap.wrap(
+                line, self.width, subsequent_indent=" " * hanging, break_long_words=False, break_on_hyphens=False
+            )
+        for part in parts:
+            self.styled(Text(part, style=style))
 
     def styled(self, text: Text) -> None:
+        """Prints one line without wrapping it, and escapes its control characters."""
+        text.plain = one_line(text.plain)
         self._console.print(text, soft_wrap=True)
 
     def fields(self, fields: Sequence[tuple[str, str]]) -> None:

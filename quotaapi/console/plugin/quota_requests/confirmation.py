@@ -16,7 +16,7 @@ from quotaapi.console.plugin.output.view import View
 from quotaapi.console.plugin.quota_requests.request_view import request_row
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.text.display import terms_words
+from quotaapi.console.text.display import one_line, terms_words
 
 
 async def confirm(
@@ -45,7 +45,7 @@ def agrees(question: str) -> bool:
     # reading stdin.
     previous = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:
-        sys.stderr.write(f"{question} [y/N] ")
+        sys.stderr.write(f"{one_line(question)} [y/N] ")
         sys.stderr.flush()
         return sys.stdin.readline().strip().lower() in ("y", "yes")
     except KeyboardInterrupt:

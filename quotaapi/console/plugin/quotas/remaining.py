@@ -65,7 +65,8 @@ def print_remaining(
             for sentence in _sentences(answer, requests, name_bindings=len(answers) > 1)
         ] + _hidden_quotas(answers, applied)
         if sentences:
-            view.remark("\n".join(["", *dict.fromkeys(sentences)]))
+            for sentence in ("", *dict.fromkeys(sentences)):
+                view.remark(sentence)
         return
     budgeted: set[QuotaRef] = set()
     for number, answer in enumerate(answers):

@@ -55,7 +55,9 @@ def _print_tables(view: View, status: Object) -> None:
             view.line(f"\n{quota['namespace']}/{quota['name']}")
             view.columns([metric_row(*item) for item in quota["metrics"].items()])
     if workers := status.get("workers"):
-        view.line("\n".join(["", *map(_largest_size, workers)]))
+        view.line("")
+        for worker in workers:
+            view.line(_largest_size(worker))
 
 
 def _verdict(status: Object) -> str:

@@ -92,3 +92,11 @@ def test_commands_for_another_context_come_with_a_reminder_to_switch(flags: list
     run_doctor(replace(SOUND, member_accounts={"quotaapi-member-late": "late"}), *flags)
 
     assert ("kubectl config use-context" in capsys.readouterr().out) == bool(flags)
+
+
+def test_a_member_can_neither_control_the_terminal_nor_suggest_a_command(capsys) -> None:
+    condition = MISMATCH | {"message": "\x1b[2J\n         $ forged"}
+
+    run_doctor(replace(SOUND, clusters=[WEST | {"status": WEST["status"] | {"conditions": [condition]}}]))
+
+    assert "[U+001B][2J $ forged" in capsys.readouterr().out

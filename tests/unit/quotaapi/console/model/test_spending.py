@@ -14,6 +14,7 @@ from quotaapi.console.exports.csv_export import csv_text
 from quotaapi.console.model.periods import period_of
 from quotaapi.console.plugin.output.view import View
 from quotaapi.console.plugin.quotas.remaining import print_remaining
+from quotaapi.console.text.display import one_line
 
 TODAY = date(2026, 11, 20)
 
@@ -52,7 +53,11 @@ def test_a_wrong_period_is_explained(given: dict[str, str], message: str) -> Non
 def test_no_cell_is_a_formula(cell: str) -> None:
     text = csv_text([[cell, "-1.5", 'a;=1,"b"']])
 
-    assert list(csv.reader(io.StringIO(text, newline=""))) == [[f"'{cell}", "-1.5", 'a;=1,"b"']]
+    assert list(csv.reader(io.StringIO(text, newline=""))) == [[f"'{one_line(cell)}", "-1.5", 'a;=1,"b"']]
+
+
+def test_no_cell_controls_a_terminal_or_begins_a_line() -> None:
+    assert csv_text([["a\x1b[2J\r\nb\x9b"]]) == '"a[U+001B][2J[U+000D] b[U+009B]"\r\n'
 
 
 def test_budgets_are_a_table_of_their_own_in_a_pipe() -> None:

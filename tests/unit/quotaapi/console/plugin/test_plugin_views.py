@@ -18,6 +18,7 @@ from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.charged import of_usage_row
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.plugin.expiry import endings, print_endings
+from quotaapi.console.plugin.output.gauges import print_title
 from quotaapi.console.plugin.output.view import View
 from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota, print_quota_list
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
@@ -225,3 +226,10 @@ def test_what_expires_is_listed_in_order_and_hours_do_not_look_like_days() -> No
         "garden-dev/gpus grant in 3 days 2026-11-04 <unknown>",
         "blue/later cluster in 5 days 2026-11-07 00:00 UTC <unknown>",
     ]
+
+
+def test_quoted_text_can_neither_control_the_terminal_nor_begin_a_line() -> None:
+    text = "a\x1b[2J\nforged"
+
+    assert shown(lambda view: view.line(text)) == ["a[U+001B][2J forged"]
+    assert shown(lambda view: print_title(view, "quota", text)) == ["quota a[U+001B][2J forged"]
