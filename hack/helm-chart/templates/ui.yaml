@@ -76,6 +76,8 @@ spec:
         - --cookie-samesite=lax
         # Must be shorter than the lifetime of an ID token.
         - --cookie-refresh=4m
+        # Signing out can't revoke a copy of the cookie, which would otherwise last for seven days.
+        - --cookie-expire=8h
         envFrom:
         - secretRef:
             name: quotaapi-ui
