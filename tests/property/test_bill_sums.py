@@ -86,7 +86,7 @@ def bill_of(history: Dates, query: BillQuery) -> Object:
                         for entry in entries
                     ],
                 )
-    return {"rows": list(map(sums.row, sums.lines())), **sums.totals()}
+    return {"rows": list(map(sums.row, sums.lines())), "total": sums.total(), "days": list(sums.days())}
 
 
 def sum_of(items: Iterable[Object]) -> dict[str, Fraction]:
@@ -144,7 +144,7 @@ def test_adding_runs_gives_the_same_bill_as_adding_days(
     rows: list[list[Object]] = [
         [sums.row(line) | {"exclusive": {}} for line in sums.lines()] for sums in (by_runs, by_days)
     ]
-    assert (rows[0], by_runs.totals()) == (rows[1], by_days.totals())
+    assert (rows[0], by_runs.total(), list(by_runs.days())) == (rows[1], by_days.total(), list(by_days.days()))
 
 
 @given(histories(), queries, st.sampled_from(DATES[1:]))

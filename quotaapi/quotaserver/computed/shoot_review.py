@@ -47,8 +47,8 @@ _MAX_PRICED: Final = 10_000
 To find a group's maximum size, the review tries several sizes, and each try prices all of the Shoot's groups.
 """
 
-_STEP: Final = 100
-"""The number of worker groups to price before yielding to other tasks. This is about a millisecond's work."""
+_MAX_VALIDATED_BYTES: Final = 512 * 1024
+"""The maximum total size of the resized Shoots that one review sends through validating admission."""
 
 
 @valueclass
@@ -152,7 +152,7 @@ class ShootReview:
         async def allows(other: Object) -> bool:
             return await self._refusal(replace(attributes, obj=other, warnings=[])) is None
 
-        return await _largest_groups(shoot, allows if refusal else None)
+        return await _largest_groups(shoot, allows if refusal else None, question.size)
 
     async def _complete(self, question: Question, record: Record | None) -> WriteAttributes:
         """Returns the Shoot as it would be stored, except for managedFields. Raises StatusError if it's invalid."""
@@ -215,7 +215,9 @@ def review_status(refusal: StatusError | None, revision: int) -> Object:
     return status
 
 
-async def _largest_groups(reviewed: ReviewedShoot, allows: Callable[[Object], Awaitable[bool]] | None) -> list[Object]:
+async def _largest_groups(
+    reviewed: ReviewedShoot, allows: Callable[[Object], Awaitable[bool]] | None, size: int
+) -> list[Object]:
     """Returns the maximum size that each of a Shoot's worker groups could have.
 
     If the Shoot has hundreds of groups, the last ones are left out to limit the work.
@@ -224,12 +226,15 @@ async def _largest_groups(reviewed: ReviewedShoot, allows: Callable[[Object], Aw
 
     * If admission accepted the original Shoot, pass None for `allows`. Only a ShootLimitRange could refuse
       another size, so the limit ranges are checked directly.
-    * Otherwise, pass a function that runs validating admission on the resized Shoot.
+    * Otherwise, pass a function that runs validating admission on the resized Shoot. Each call handles all
+      `size` bytes of the Shoot, so a large one gets answers for fewer groups.
     """
     count = len(workers_of(reviewed.shoot))
     priced = 0
     found: list[Object] = []
     for index in range(count):
+        if allows and index * size > _MAX_VALIDATED_BYTES:
+            break
         group = WorkerGroup(reviewed, index)
         largest: int | None = None
         for admitted in group.largest():
@@ -237,8 +242,7 @@ async def _largest_groups(reviewed: ReviewedShoot, allows: Callable[[Object], Aw
             priced += count
             if priced > _MAX_PRICED:
                 return found
-            if priced % _STEP < count:
-                await asyncio.sleep(0)
+            await asyncio.sleep(0)
         answer: Object = {"name": group.name}
         if largest is not None and (
             group.is_allowed(largest) if allows is None else await allows(group.shoot_with(largest))

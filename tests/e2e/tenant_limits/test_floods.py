@@ -7,19 +7,29 @@ import asyncio
 from collections import Counter
 from collections.abc import Iterator
 from contextlib import AsyncExitStack, closing
+from itertools import cycle
 from pathlib import Path
 
 import pytest
 
+from apis.garden.v1beta1.common.fields import MAX_METRICS
 from apis.group import GROUP
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
 from tests.helpers.etcd.inspection import database_bytes, running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.environment import Environment, served
-from tests.helpers.kubernetes.floods import FLOODS, Attacker, create_pods, padded_children, padded_requests
+from tests.helpers.kubernetes.floods import (
+    FLOODS,
+    Attacker,
+    Flood,
+    create_pods,
+    padded_children,
+    padded_department,
+    padded_requests,
+)
 from tests.helpers.kubernetes.metering import Metering, Team
-from tests.helpers.kubernetes.people import RBAC, wait_allowed
+from tests.helpers.kubernetes.people import RBAC, person, wait_allowed
 from tests.helpers.network.balancer import Balancer
 from tests.helpers.objects.builders import a_meter, a_quota, an_object
 from tests.helpers.server.chart import rendered
@@ -130,3 +140,33 @@ async def test_a_flood_gets_no_pod_of_another_team_refused(environment, teams, a
     assert growth < SAFE_BYTES_PER_SECOND * seconds
     assert outcomes
     assert outcomes.keys().isdisjoint({401, 403, 404, 500}), "the flood missed its target"
+
+
+async def test_a_departments_largest_reports_get_no_pod_of_another_team_refused(environment, teams, api) -> None:
+    victims, _ = teams
+    cluster = environment.cluster
+    department = "reporting"
+    cluster.apply(*padded_department(department), an_editor(department))
+    wait_allowed(cluster, person(cluster, department), "list", f"bills.{GROUP}", "-n", department)
+    names = [f"a.b/{number}" for number in range(6776)]
+    reports = cycle(
+        (
+            f"bill?metrics={','.join(names)}",
+            f"bill?metrics={','.join(names[:MAX_METRICS])}",
+            "bill?groupBy=quota&interval=day&from=2000-01-01&limit=20000",
+            "usage?groupBy=quota&limit=5000&sortBy=gpu",
+        )
+    )
+    flood = Flood(lambda admin: admin.send("GET", f"namespaces/{department}/quotas/{department}/{next(reports)}"))
+    outcomes = Counter[int]()
+
+    async with cluster.session(user=department, connections=0) as session, asyncio.TaskGroup() as tasks:
+        admin = Attacker(session, department, outcomes, asyncio.Semaphore(4))
+        senders = [tasks.create_task(admin.keep_sending(flood, 0)) for _ in range(4)]
+        pods = await create_pods(api, victims.namespaces[0], 7)
+        for sender in senders:
+            sender.cancel()
+
+    print(f"\nreports: {dict(outcomes)}; slowest of {len(pods)} pods {max(took for _, took in pods):.1f} s")  # noqa: T201
+    assert [answer for answer, _ in pods if answer.status != 201] == []
+    assert outcomes.keys() == {200, 400}

@@ -19,7 +19,7 @@ from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.kubernetes.metering import create_pod, pods_in
-from tests.helpers.objects.builders import a_pod, a_quota, a_request
+from tests.helpers.objects.builders import a_claim, a_core, a_pod, a_quota, a_request
 from tests.helpers.server.process import GROUP_PATH
 
 _OBJECTS = 8
@@ -114,6 +114,28 @@ def padded_children(namespace: str, parent: str) -> list[Object]:
         child["metadata"]["annotations"] = {"padding": "x" * 8000}
         children.append(child)
     return children
+
+
+def padded_department(name: str) -> list[Object]:
+    """Returns a department's quota, and six namespaces with claims. Its 24 children have 60 invented limits each."""
+    labels = {"department": name}
+    objects = [a_core("Namespace", name), a_quota(name=name, namespace=name, scope="shared", selects=labels)]
+    for unit in range(6):
+        own = {"unit": str(unit)}
+        namespace = a_core("Namespace", f"{name}-{unit}")
+        namespace["metadata"]["labels"] = labels | own
+        objects.append(namespace)
+        for number in range(MAX_CHILD_QUOTAS):
+            child = f"{unit}-{number}"
+            metrics = [f"c.d/{child}-{index}" for index in range(60)]
+            limits = dict.fromkeys(metrics, "9")
+            objects += [
+                a_quota(
+                    name=child, namespace=name, scope="shared", metrics=limits, selects=own, parent=f"{name}/{name}"
+                ),
+                a_claim(child, dict.fromkeys(metrics[:30], "1"), namespace=f"{name}-{unit}", binding=None),
+            ]
+    return objects
 
 
 async def _pod_with_invented_resources(attacker: Attacker) -> None:

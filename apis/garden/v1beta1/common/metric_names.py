@@ -263,8 +263,13 @@ def counts_as(metric: str, measure: str) -> bool:
     `requests.cpu` counts as `cpu`. The GPUs of any vendor count as `gpu`. Slices and device classes
     don't, because their vendor's metric already includes them.
     """
+    return measure in measures_of(metric)
+
+
+def measures_of(metric: str) -> tuple[str, ...]:
+    """Returns every measure that a metric counts as, including its own name."""
     name = metric.removeprefix("requests.")
-    return measure in (metric, name) or (measure == "gpu" and name != metric and is_gpu(name))
+    return (metric, name, "gpu") if name != metric and is_gpu(name) else (metric, name)
 
 
 def is_gpu(resource: str) -> bool:

@@ -110,7 +110,7 @@ _STATUS = Struct(
             items=_QUOTA,
         ),
         "workers": ListOf(
-            doc="The maximum possible size of each worker group. If a Shoot has hundreds of "
+            doc="The maximum possible size of each worker group. If a Shoot is very large or has hundreds of "
             "groups, only the first ones are listed.",
             items=_WORKER,
         ),

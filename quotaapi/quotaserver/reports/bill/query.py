@@ -3,7 +3,8 @@
 from dataclasses import replace
 from datetime import date, datetime
 
-from apis.garden.v1beta1.common.metric_names import COST, counts_as
+from apis.garden.v1beta1.common.fields import MAX_METRICS
+from apis.garden.v1beta1.common.metric_names import COST, measures_of
 from apis.garden.v1beta1.reports.bill import DAY, MAX_PAGE_ROWS
 from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_ITEM, BY_NAMESPACE, Groupings
 from apis.meta.values import valueclass
@@ -62,7 +63,7 @@ class BillQuery:
         return self.group_by in (BY_ITEM, BY_CLUSTER)
 
     def has_metric(self, metric: str) -> bool:
-        return not self.metrics or any(counts_as(metric, name) for name in self.metrics)
+        return not self.metrics or not self.metrics.isdisjoint(measures_of(metric))
 
 
 def bill_query(request: ReportRequest) -> BillQuery:
@@ -87,6 +88,8 @@ def bill_query(request: ReportRequest) -> BillQuery:
 
 
 def _metrics(text: str, group_by: str) -> frozenset[str]:
+    if text.count(",") >= MAX_METRICS:
+        raise invalid("metrics", text, f"at most {MAX_METRICS} names, or omitted to get all metrics")
     metrics = frozenset(metric_parameter("metrics", name) for name in text.split(",") if name)
     if Groupings.NAMESPACES.has(group_by):
         return metrics

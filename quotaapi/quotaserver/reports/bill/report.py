@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import aclosing
 from dataclasses import replace
 from datetime import date, timedelta
+from typing import Final
 
 from admission.quota.history.spending_history import KEPT_DAYS
 from admission.quota.model.books import Books
@@ -26,6 +27,7 @@ from quotaapi.quotaserver.reports.bill.forecast import forecast, has_forecast
 from quotaapi.quotaserver.reports.bill.gaps import read_gaps
 from quotaapi.quotaserver.reports.bill.query import BillQuery, bill_query
 from quotaapi.quotaserver.reports.bill.related_corrections import budget_days, later_corrections
+from quotaapi.quotaserver.reports.bill.rows import amounts_bytes
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.bill.workloads import WorkloadSums
 from quotaapi.quotaserver.reports.gaps import gap_warnings
@@ -34,6 +36,9 @@ from quotaapi.quotaserver.reports.parameters import continue_token
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
+
+MAX_PAGE_BYTES: Final = 4 * 1024 * 1024
+"""The size of the amounts at which a page ends early. Tenants can invent metrics, so `limit` alone doesn't bound it."""
 
 
 async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPage:
@@ -67,7 +72,8 @@ async def read_bill(sources: ReportSources, request: ReportRequest) -> ReportPag
             *await warnings(sources, request, query.group_by, query.last),
         ],
         "rows": rows,
-        **whole.totals(),
+        "total": whole.total(),
+        "days": await _collected(whole.days()),
     }
     if gaps:
         bill["gaps"] = [gap.fields() for gap in gaps]
@@ -93,6 +99,7 @@ async def _sums(
     sums = BillSums(query)
     corrections = await booked_corrections(sources, query.scope, first, last)
     skipped = 0
+    size = 0
     async with aclosing(DaysReader(sources, query).days(books, first, last)) as dates:
         async for when, days in dates:
             sums.add(when, days)
@@ -103,9 +110,16 @@ async def _sums(
                     sums.attribute(when, workloads.take())
             if query.after and when == first:
                 skipped = sums.group_count  # Earlier pages may have had all rows of this day.
-            if query.by_day and sums.group_count - skipped > query.limit and when < last:
+            else:
+                size += sums.bytes_on(when)
+            if query.by_day and _exceeds_page(query, sums.group_count - skipped, size) and when < last:
                 return sums, False
     return sums, query.page_start == query.first
+
+
+def _exceeds_page(query: BillQuery, row_count: int, size: int) -> bool:
+    """Reports whether rows whose amounts take `size` bytes need more than one page. A single row always fits."""
+    return row_count > query.limit or (row_count > 1 and size > MAX_PAGE_BYTES)
 
 
 async def _totals(sources: ReportSources, query: BillQuery, books: Mapping[str, Books]) -> BillSums:
@@ -135,9 +149,15 @@ async def _page(
     start = query.page_start
     cost_before = sum((cost for when, cost in whole.daily_costs().items() if when < start), ZERO)
     lines = [line for line in sums.lines(cost_before) if line.position > query.after]
-    token = continue_token(query.order, lines[query.limit - 1].position) if len(lines) > query.limit else ""
-    rows = (sums.row(line) | (comparison.row_fields(line) if comparison else {}) for line in lines[: query.limit])
-    return await _collected(rows), token
+    rows: list[Object] = []
+    size = 0
+    for line in lines:
+        size += amounts_bytes(line.source)
+        if _exceeds_page(query, len(rows) + 1, size):
+            return rows, continue_token(query.order, lines[len(rows) - 1].position)
+        rows.append(sums.row(line) | (comparison.row_fields(line) if comparison else {}))
+        await pause()
+    return rows, ""
 
 
 async def _quotas(sources: ReportSources, scope: ReportScope, books: Mapping[str, Books]) -> list[QuotaView]:
@@ -156,6 +176,7 @@ async def _quotas(sources: ReportSources, scope: ReportScope, books: Mapping[str
         record = await sources.reader.get(key, resource_version=0)
         if record is not None and (view := sources.views.quota(record)).uid == uid:
             found.append(view)
+        await pause()
     return found
 
 

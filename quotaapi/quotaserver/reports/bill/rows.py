@@ -21,6 +21,9 @@ from quotaapi.quotaserver.reports.parameters import Position
 
 _CENT: Final = NANOS // 100
 
+_AMOUNT_BYTES: Final = 10
+"""The typical size of an amount in JSON, without its metric's name."""
+
 Amounts = dict[str, NanoHours]
 
 
@@ -97,6 +100,11 @@ class Line:
             if any(line.is_earlier for line in source.corrections):
                 row["periodCost"] = decimal_text(source.period_cost)
         return row
+
+
+def amounts_bytes(source: Group | CorrectionLine) -> int:
+    """Estimates the size of a row's amounts in JSON."""
+    return sum(_AMOUNT_BYTES * len(amounts) + sum(map(len, amounts)) for amounts in (source.spent, source.exclusive))
 
 
 def ordered_lines(groups: Mapping[tuple[str, str], Group], cost_before: NanoHours, *, overlap: bool) -> list[Line]:

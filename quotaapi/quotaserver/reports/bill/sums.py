@@ -9,9 +9,10 @@ periods, as a budget does. Forecasts and comparisons use that, since a refund fo
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import date
 from functools import cache
+from itertools import takewhile
 from operator import add
 from typing import Final
 
@@ -37,6 +38,7 @@ from quotaapi.quotaserver.reports.bill.rows import (
     Group,
     Line,
     add_to,
+    amounts_bytes,
     nearest_cent,
     ordered_lines,
     spending_fields,
@@ -51,7 +53,7 @@ _ENTRY_BYTES: Final = 100
 
 
 class BillSums:
-    """Accumulates the sums for a range of days. Add the spending in order, then call `lines` and `totals`."""
+    """Accumulates the sums for a range of days. Add the spending in order, then call `lines` and `total`."""
 
     def __init__(self, query: BillQuery) -> None:
         self._query = query
@@ -76,6 +78,12 @@ class BillSums:
     def group_count(self) -> int:
         """The number of rows so far, not counting the rows for corrections."""
         return len(self._groups)
+
+    def bytes_on(self, when: date) -> int:
+        """Estimates the size of the amounts in the rows of the date that was added last. Only for a bill by day."""
+        row_date = when.isoformat()
+        keys = takewhile(lambda key: key[0] == row_date, reversed(self._groups))
+        return sum(amounts_bytes(self._groups[key]) for key in keys)
 
     def add(self, when: date, days: Mapping[str, Day]) -> None:
         """Adds the spending of one date.
@@ -282,15 +290,19 @@ class BillSums:
                 row["parent"] = line.group.parent
         return row
 
-    def totals(self) -> Object:
-        """Returns the bill's `total` and `days` fields."""
+    def total(self) -> Object:
+        """Returns the bill's `total` field."""
         total = sum_of(self._by_date().values())
-        days = [self._day(when, spent) for when, spent in sorted(self._by_date().items())]
         names = {line.details["name"] for group in self._groups.values() for line in group.corrections}
         fields = spending_fields(total, nearest_cent(self.total_cost()))
         if self._earlier:
             fields["periodCost"] = decimal_text(self.period_cost())
-        return {"total": fields | {"correctionCount": len(names)}, "days": days}
+        return fields | {"correctionCount": len(names)}
+
+    def days(self) -> Iterator[Object]:
+        """Yields the items of the bill's `days` field."""
+        for when, spent in sorted(self._by_date().items()):
+            yield self._day(when, spent)
 
     def _day(self, when: date, spent: Amounts) -> Object:
         fields: Object = {"date": when.isoformat(), "spent": texts(spent)}

@@ -50,6 +50,8 @@ def usage_query(request: ReportRequest) -> UsageQuery:
             if text := query.first(given, name):
                 raise invalid(name, text, f"omitted unless groupBy is {Groupings.OBJECTS.text}")
     within = query.first(given, "within")
+    if len(within) > _MAX_SELECTOR:
+        raise invalid("within", within, f"at most {_MAX_SELECTOR} characters long")
     if within and not is_group(within):
         raise invalid("within", within, "a grouping and a row's name, such as object-label:owner=ada")
     if sort_by := query.first(given, "sortBy"):

@@ -16,6 +16,7 @@ from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions, Written
 from quotaapi.apiserver.registry.rest import Rest
+from quotaapi.apiserver.registry.store_options import StoreOptions
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.fakes.memory_backend import MemoryBackend
@@ -185,6 +186,16 @@ async def test_of_a_thousand_groups_some_are_examined(reviews: Reviews) -> None:
     assert status["allowed"] is True
     assert 0 < len(status["workers"]) < 10
     assert {worker["largestAutoScalerMax"] for worker in status["workers"]} == {8}
+
+
+async def test_a_large_shoot_is_not_validated_again_for_each_of_its_groups(reviews: Reviews) -> None:
+    workers = [a_worker(name=f"group-{number}", maximum=0, minimum=0) for number in range(50)]
+    question = an_object("QuotaReview", name="", namespace=NAMESPACE, spec={"shoot": a_shoot(workers=workers)})
+
+    with patch.object(StoreOptions, "validate", side_effect=StatusError(403, "Forbidden", "by a policy")) as validate:
+        await reviews.served["quotareviews"].create(USER, NAMESPACE, Decoded(question, size=120_000), WriteOptions())
+
+    assert 1 < validate.call_count < 10
 
 
 async def test_amounts_are_judged_like_a_new_claim(reviews: Reviews) -> None:
