@@ -90,7 +90,9 @@ async def _may_evaluate(inventory: Inventory, obj: Object) -> bool:
     """Reports whether the Meter's expressions may see an object that was sent to the webhook. Raises KubeError.
 
     They may if the meter could have listed the object itself (see `meter_access`). A working informer proves that.
-    Without one, for example just after the Meter has changed, the cluster is asked.
+    Without one, for example while the meter is starting, the cluster is asked.
+
+    An edit of the Meter replaces `inventory.evaluator`, so take it before awaiting anything else.
     """
     if not inventory.pricer.has_expressions or not inventory.objects.fault:
         return True
