@@ -122,7 +122,9 @@ def in_one_unit(metric: str, limit: Quantity, *amounts: int) -> list[str]:
     """
     if metric == COST:
         return [shown_amount(COST, nanos) for nanos in (limit.nanos, *amounts)]
-    binary = (limit.format if limit.nanos else format_of(metric)) == "BinarySI"
+    # Zero and fractions lose their suffix in canonical form. For example, 1.2Ti isn't a whole number of bytes.
+    has_own_format = limit.format == "BinarySI" or (limit.nanos % NANOS == 0)
+    binary = (limit.format if limit.nanos and has_own_format else format_of(metric)) == "BinarySI"
     base = 1024 if binary else 1000
     suffixes = ("", *(_BINARY if binary else _DECIMAL))
     values = (limit.nanos, *amounts)
