@@ -15,7 +15,7 @@ from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.metering import Metering
 from tests.helpers.kubernetes.people import wait_allowed
-from tests.helpers.objects.builders import a_binding, a_core, a_metered_cluster, a_quota, a_shoot
+from tests.helpers.objects.builders import a_binding, a_core, a_metered_cluster, a_pod, a_quota, a_shoot
 from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]
@@ -114,3 +114,8 @@ def test_two_shoots_share_the_limits_of_their_account_until_one_is_deleted(
     assert complaint(west, a_balancer("fifth")) == ""
     assert "denied the request" in complaint(east, a_volume_claim("orphan", "1Gi"))
     wait_used("3", "4Gi", "2")
+
+    cluster.kubectl("delete", "crosssecretbinding/binding", "-n", projects[1], "--wait=false")
+    west.apply(a_core("ServiceAccount", "default", "default"))
+    assert "being deleted" in complaint(west, a_balancer("sixth"))
+    assert complaint(west, a_pod("web", "default", {"cpu": "1"})) == ""
