@@ -1,5 +1,7 @@
 """Reads ValidatingAdmissionPolicies and their bindings from objects that have passed schema validation."""
 
+from collections.abc import Callable
+
 from admission.attributes import Attributes
 from admission.policy.registration.configuration_source import ConfigurationSource, Namespaces, ParamKind
 from admission.policy.registration.match_criteria import MatchCriteria
@@ -22,18 +24,18 @@ class UnknownParamKind(Exception):
 class _Matching:
     """The base class of policies and bindings, which both have a name, a spec and match criteria."""
 
-    def __init__(self, obj: Object, field: str) -> None:
+    def __init__(self, obj: Object, field: str, read_criteria: Callable[[Object], MatchCriteria]) -> None:
         self.name: str = obj["metadata"]["name"]
         self.spec: Object = obj["spec"]
         self._problem = ""
         match = self.spec.get(field) or {}
         try:
-            self.criteria = MatchCriteria.of_match_resources(match)
+            self.criteria = read_criteria(match)
         except ValueError as error:
             # With an invalid selector, the failurePolicy applies to every request that the rules match.
             self._problem = str(error)
             rules = {**match, "namespaceSelector": None, "objectSelector": None}
-            self.criteria = MatchCriteria.of_match_resources(rules)
+            self.criteria = read_criteria(rules)
 
     async def matches(self, attributes: Attributes, namespaces: Namespaces) -> bool:
         """Returns whether the policy or binding applies to the request.
@@ -58,7 +60,7 @@ class _Matching:
 
 class AdmissionPolicy(_Matching):
     def __init__(self, obj: Object) -> None:
-        super().__init__(obj, "matchConstraints")
+        super().__init__(obj, "matchConstraints", MatchCriteria.of_match_resources)
         self.ignores_errors = self.spec.get("failurePolicy") == "Ignore"
         kind = self.spec.get("paramKind")
         self.param_kind = ParamKind(kind["apiVersion"], kind["kind"]) if kind else None
@@ -66,7 +68,7 @@ class AdmissionPolicy(_Matching):
 
 class PolicyBinding(_Matching):
     def __init__(self, obj: Object) -> None:
-        super().__init__(obj, "matchResources")
+        super().__init__(obj, "matchResources", MatchCriteria.of_binding)
         self.policy_name: str = self.spec["policyName"]
         self.actions: list[str] = self.spec["validationActions"]
         try:

@@ -79,6 +79,9 @@ class Resource:
     * `indexes` maps each watch cache index to a function that returns an object's values in that index.
     * `space` names the part of the server's memory that an object counts towards, if the kind has several. The result
       must never change for an object.
+    * `stand_in_prefix` begins the names of *stand-ins*, which represent objects that pass admission elsewhere.
+      Webhooks and policies only see a stand-in if their rule names its group or resource. An admission plugin must
+      therefore keep tenants from using these names.
     """
 
     group_version: GroupVersion
@@ -111,6 +114,7 @@ class Resource:
     selectable_fields: Mapping[str, Callable[[Object], str]] = field(default_factory=dict)
     indexes: Mapping[str, Callable[[Object], tuple[str, ...]]] = field(default_factory=dict)
     space: Callable[[Object], str] = lambda _obj: ""
+    stand_in_prefix: str = ""
 
     @property
     def group(self) -> str:

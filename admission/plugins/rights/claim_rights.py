@@ -10,7 +10,8 @@ second question, about the MeteredCluster in `spec.objectRef.cluster`:
 The second line exists because a deleted namespace loses its RoleBindings before its claims.
 
 The names of a meter's claims are predictable, so they are reserved for claims with a cluster. `ClaimOwners` checks
-that such a name is derived from that cluster. Nobody can therefore create a claim in another meter's place.
+that such a name is derived from that cluster. Nobody can therefore create a claim in another meter's place, or
+use such a name to avoid the webhooks and policies that skip a meter's claims.
 
 A claim without a cluster belongs to an ordinary program, and meters must leave it alone. A meter is recognized by its
 permission to send batches, which it can't work without. Administrators have that permission too, so the rule doesn't

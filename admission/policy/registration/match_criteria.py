@@ -2,10 +2,15 @@
 
 `matchPolicy` has no effect here. `Equivalent` would also match requests for other versions of a resource, but
 every resource on this server has only one version.
+
+There is one difference from kube-apiserver. A rule for all resources of all groups doesn't select *stand-ins* (see
+`Resource.stand_in_prefix`), such as the claim for a pod. The pod has already been judged by its own cluster's rules,
+and its author couldn't make the claim comply. Exclusions and bindings only narrow what a policy has selected, so
+their wildcards do cover stand-ins.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from admission.attributes import Attributes
@@ -65,6 +70,10 @@ class RuleWithOperations:
             not self.names or attributes.name in self.names
         )
 
+    def is_explicit_about(self, resource: Resource) -> bool:
+        """Returns whether the rule names the resource or its group, rather than only covering them with `*`."""
+        return resource.group in self.groups or any(path.startswith(f"{resource.plural}/") for path in self.resources)
+
 
 _ALL: Final = frozenset({_ANY})
 _EVERY_REQUEST: Final = RuleWithOperations(_ALL, _ALL, _ALL, frozenset({"*/*"}))
@@ -76,6 +85,7 @@ class MatchCriteria:
     namespaces: LabelSelector
     objects: LabelSelector
     excluded: tuple[RuleWithOperations, ...] = ()
+    wildcards_cover_stand_ins: bool = False
 
     @classmethod
     def of_webhook(cls, webhook: Object) -> "MatchCriteria":
@@ -84,13 +94,18 @@ class MatchCriteria:
 
     @classmethod
     def of_match_resources(cls, match: Object | None) -> "MatchCriteria":
-        """Reads the `MatchResources` of a policy or binding. If it has no rules, it matches every request.
+        """Reads the `MatchResources` of a policy. Having no rules is the same as having a rule for everything.
 
         Raises ValueError for an invalid selector.
         """
         match = match or {}
         rules = _rules(match.get("resourceRules")) or (_EVERY_REQUEST,)
         return cls(rules, *_selectors(match), _rules(match.get("excludeResourceRules")))
+
+    @classmethod
+    def of_binding(cls, match: Object | None) -> "MatchCriteria":
+        """Reads the `MatchResources` of a policy's binding. Raises ValueError for an invalid selector."""
+        return replace(cls.of_match_resources(match), wildcards_cover_stand_ins=True)
 
     def matches(self, attributes: Attributes) -> bool:
         """Returns whether the request matches the rules and the object selector.
@@ -99,7 +114,7 @@ class MatchCriteria:
         selector is checked separately, by `matches_namespace`.
         """
         return (
-            any(rule.matches(attributes) for rule in self.rules)
+            any(rule.matches(attributes) for rule in self._rules_for(attributes))
             and not any(rule.matches(attributes) for rule in self.excluded)
             and (
                 self.objects.empty
@@ -107,6 +122,12 @@ class MatchCriteria:
                 or _has_labels(attributes.old, self.objects)
             )
         )
+
+    def _rules_for(self, attributes: Attributes) -> Iterable[RuleWithOperations]:
+        prefix = attributes.resource.stand_in_prefix
+        if prefix and attributes.name.startswith(prefix) and not self.wildcards_cover_stand_ins:
+            return (rule for rule in self.rules if rule.is_explicit_about(attributes.resource))
+        return self.rules
 
     def needs_namespace(self, attributes: Attributes) -> bool:
         """Returns whether the Namespace has to be looked up to evaluate the namespace selector.

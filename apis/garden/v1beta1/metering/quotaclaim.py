@@ -15,6 +15,7 @@ from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.metering.claim_owners import (
     CLUSTER_INDEX,
     METER_FINALIZER,
+    METERED_PREFIX,
     OWNER_INDEX,
     cluster_index,
     is_metered,
@@ -362,6 +363,7 @@ QUOTA_CLAIM = Resource(
     warnings=_warnings,
     selectable_fields={path: _field(path) for path in _SELECTABLE},
     space=space_of,
+    stand_in_prefix=METERED_PREFIX,
     indexes={
         "binding": _binding_keys,
         OWNER_INDEX: owner_index,
