@@ -9,6 +9,7 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeUnavailable, NotFound, Refused, Unauthorized
 from quotaapi.kube.kube_api import (
+    ADMISSION_TIMEOUT_SECONDS,
     RETRY_SECONDS,
     UNAVAILABLE,
     ClusterUnavailable,
@@ -62,20 +63,23 @@ class MonitoredKubeApi:
             raise _undecided(str(error)) from error
 
     async def review(self, path: str, body: Object) -> Object:
+        request = self._client.request("POST", path, body, timeout_seconds=ADMISSION_TIMEOUT_SECONDS)
         try:
-            status = (await self._ask(self._client.request("POST", path, body))).get("status")
+            status = (await self._ask(request, passes_webhooks=True)).get("status")
         except Refused as error:
             raise _undecided(str(error)) from error
         if not isinstance(status, dict):
             raise _undecided("the review has no status")
         return status
 
-    async def _ask(self, request: Awaitable[KubeResponse]) -> Object:
+    async def _ask(self, request: Awaitable[KubeResponse], *, passes_webhooks: bool = False) -> Object:
         """Awaits a request and returns the response body. Raises Refused, or a StatusError with code 503."""
         try:
             response = await request
         except KubeUnavailable as error:
-            self._health.failed(str(error))
+            # A webhook that hangs would make all servers unready at once. Reads still notice a silent kube-apiserver.
+            if not (passes_webhooks and error.response_lost):
+                self._health.failed(str(error))
             if isinstance(error, Unauthorized):
                 raise CredentialRefused from error
             raise ClusterUnavailable from error

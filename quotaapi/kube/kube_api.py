@@ -17,6 +17,12 @@ BATCH: Final = "batch"
 MAX_BATCH_ITEMS: Final = 100
 
 TIMEOUT_SECONDS: Final = 10.0
+ADMISSION_TIMEOUT_SECONDS: Final = 35.0
+"""The timeout for a request that has to outlast other programs' admission webhooks.
+
+By default, a webhook that hangs takes ten seconds to fail open. kube-apiserver itself gives up after 34 seconds.
+"""
+
 RETRY_SECONDS: Final = 1
 UNAVAILABLE: Final = "this request depends on kube-apiserver, which is unavailable"
 """The error message that clients get while kube-apiserver is unavailable.

@@ -7,10 +7,14 @@ While kube-apiserver is unavailable, a cached decision stays valid for up to `UN
 there is no cached decision, the client gets a 503, so that it retries. A 401 or 403 would make it give up,
 even though its request may be perfectly valid.
 
+A review is a create, so it passes through the cluster's admission webhooks. If one of them hangs, the few reviews
+that a request needs can take longer than its client waits. So once a review has gone unanswered for `SLOW_SECONDS`,
+requests use the previous decision, up to the same age. The review goes on, and its answer replaces that decision.
+
 All reviews share the connections to kube-apiserver, and a review continues after its client has left. A client that
-keeps sending new names or tokens could therefore queue so many that the meter's reviews time out, and the server
-becomes unready. So each tenant only has a few reviews in progress. Its other requests wait before they start theirs,
-and leave nothing behind if they are cancelled.
+keeps sending new names or tokens could therefore queue so many that the meter's reviews time out. So each tenant
+only has a few reviews in progress. Its other requests wait before they start theirs, and leave nothing behind if they
+are cancelled. That wait doesn't count towards `SLOW_SECONDS`, because the tenant controls it.
 """
 
 import asyncio
@@ -33,7 +37,10 @@ TTL_SECONDS: Final = 10.0
 """
 
 UNAVAILABLE_TTL_SECONDS: Final = 300.0
-"""Maximum age of a decision that is used while kube-apiserver is unavailable."""
+"""Maximum age of a decision that is used while kube-apiserver is unavailable or slow."""
+
+SLOW_SECONDS: Final = 1.0
+"""How long after a review was sent requests stop waiting for it, if there is a previous decision."""
 
 MAX_REVIEWS: Final = 16
 """The maximum number of reviews that one cache has in progress for one tenant."""
@@ -50,6 +57,14 @@ class _CachedDecision(Generic[V]):
     weight: int
     expires: float
     expires_if_unavailable: float
+
+
+@valueclass
+class _RunningReview(Generic[V]):
+    """A review that has been sent. `slow_at` is on the event loop's clock."""
+
+    answer: asyncio.Future[V]
+    slow_at: float
 
 
 class ReviewCache(Generic[K, V]):
@@ -78,7 +93,7 @@ class ReviewCache(Generic[K, V]):
         self._monotonic = monotonic
         self._spawn = spawn
         self._entries: LRUCache[K, _CachedDecision[V]] = LRUCache(size, attrgetter("weight"))
-        self._reviews: dict[K, asyncio.Future[V]] = {}
+        self._reviews: dict[K, _RunningReview[V]] = {}
         self._slots: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     def __len__(self) -> int:
@@ -101,11 +116,24 @@ class ReviewCache(Generic[K, V]):
                 if key not in self._reviews:
                     self._start(key, review).add_done_callback(lambda _running: slots.release())
                     cleanup.pop_all()
-        return await asyncio.shield(self._reviews[key])
+        return await self._answer_or_previous(key, self._reviews[key])
+
+    async def _answer_or_previous(self, key: K, running: _RunningReview[V]) -> V:
+        remaining_seconds = running.slow_at - asyncio.get_running_loop().time()
+        if remaining_seconds > 0:
+            await asyncio.wait([running.answer], timeout=remaining_seconds)
+        if not running.answer.done() and (entry := self._previous(key)):
+            return entry.value
+        return await asyncio.shield(running.answer)
 
     def _fresh(self, key: K) -> _CachedDecision[V] | None:
         entry = self._entries.get(key)
         return entry if entry is not None and self._monotonic() < entry.expires else None
+
+    def _previous(self, key: K) -> _CachedDecision[V] | None:
+        """Returns the last decision, if it is recent enough to be used while kube-apiserver doesn't answer."""
+        entry = self._entries.get(key)
+        return entry if entry is not None and self._monotonic() < entry.expires_if_unavailable else None
 
     async def _take_slot(self, tenant: str) -> asyncio.Semaphore:
         """Acquires the tenant's semaphore and returns it."""
@@ -121,10 +149,11 @@ class ReviewCache(Generic[K, V]):
         return slots
 
     def _start(self, key: K, review: Callable[[], Awaitable[V]]) -> "asyncio.Future[V]":
-        running: asyncio.Future[V] = asyncio.get_running_loop().create_future()
+        loop = asyncio.get_running_loop()
+        running: asyncio.Future[V] = loop.create_future()
         # Register the future only after `spawn` succeeds, so that nobody waits for a review that never started.
         self._spawn(self._run(key, review, running))
-        self._reviews[key] = running
+        self._reviews[key] = _RunningReview(running, loop.time() + SLOW_SECONDS)
         return running
 
     async def _run(self, key: K, review: Callable[[], Awaitable[V]], running: "asyncio.Future[V]") -> None:
@@ -134,8 +163,7 @@ class ReviewCache(Generic[K, V]):
             running.cancel()
             raise
         except ClusterUnavailable as error:
-            entry = self._entries.get(key)
-            if entry is not None and self._monotonic() < entry.expires_if_unavailable:
+            if entry := self._previous(key):
                 self._extend(key, entry)
                 running.set_result(entry.value)
             else:

@@ -23,6 +23,7 @@ from quotaapi.kube.api_client import APPLY, MERGE_PATCH, KubeClient
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
 from quotaapi.kube.errors import Conflict, KubeError
 from quotaapi.kube.informer import Informer
+from quotaapi.kube.kube_api import ADMISSION_TIMEOUT_SECONDS
 from quotaapi.kube.objects import find, owner_references, remove
 from quotaapi.meter.installation import configuration
 from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, Installation, InstallationError
@@ -177,7 +178,7 @@ class WebhookReconciler:
         wanted = known.renewed(self._installation.host, self._clock())
         desired = self._marked(stored, owners) | {"data": wanted.secret_data()}
         if desired != stored:
-            await self._client.request("PUT", path, desired, query=_MANAGER)
+            await self._client.request("PUT", path, desired, query=_MANAGER, timeout_seconds=ADMISSION_TIMEOUT_SECONDS)
         self._credentials = wanted
         # A renewed certificate is normally served only after kube-apiserver has its CA. Switch now only if
         # the CA bundle doesn't cover the current certificate.
@@ -253,7 +254,9 @@ class WebhookReconciler:
         stub = self._marked(
             {"apiVersion": version, "kind": kind, "metadata": {"name": self._installation.name}}, owners
         )
-        response = await self._client.request("PATCH", path, stub, query=_MANAGER, content_type=APPLY)
+        response = await self._client.request(
+            "PATCH", path, stub, query=_MANAGER, content_type=APPLY, timeout_seconds=ADMISSION_TIMEOUT_SECONDS
+        )
         return dict(response.body)
 
     def _marked(self, stored: Object, owners: Sequence[Object]) -> Object:
@@ -272,6 +275,8 @@ async def probe(client: KubeClient, secret_path: str, fingerprint: str) -> None:
     Raises InstallationError or KubeError if the check fails.
     """
     dry_run = {"dryRun": "All"}
-    response = await client.request("PATCH", secret_path, {}, query=dry_run, content_type=MERGE_PATCH)
+    response = await client.request(
+        "PATCH", secret_path, {}, query=dry_run, content_type=MERGE_PATCH, timeout_seconds=ADMISSION_TIMEOUT_SECONDS
+    )
     if fingerprint not in response.warnings:
         raise InstallationError("kube-apiserver is not calling the webhooks of the current configuration")

@@ -9,6 +9,7 @@ from quotaapi.kube.kube_api import ClusterUnavailable
 from quotaapi.kube.review_cache import MAX_REVIEWS, ReviewCache
 from tests.helpers.fakes.clock import Clock
 from tests.helpers.status_errors import raises_status
+from tests.helpers.waiting import idle
 
 
 class Asked:
@@ -201,3 +202,67 @@ async def test_a_request_that_gets_no_turn_is_told_to_retry(monkeypatch) -> None
         with raises_status(429):
             await cache.get("late", ask)
         ask.go.set()
+
+
+def slow_review() -> tuple[Asked, asyncio.Event]:
+    """Returns a review that answers 2 once the event is set."""
+    ask = Asked()
+    ask.times = 1
+    ask.go = asyncio.Event()
+    return ask, ask.go
+
+
+async def test_the_previous_decision_is_used_until_a_slow_review_replaces_it() -> None:
+    clock = Clock()
+    slow, answer = slow_review()
+    async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+        cache = decisions(tasks, clock)
+        await cache.get("a", Asked())
+        clock.now = 10.0
+
+        assert await cache.get("a", slow) == 1
+        later = tasks.create_task(cache.get("a", slow))
+        await idle()
+        assert later.done(), "the time counts from when the review was sent"
+        answer.set()
+        await idle()
+
+        assert (later.result(), await cache.get("a", slow), slow.times) == (1, 2, 2)
+
+
+@pytest.mark.parametrize("key", ["too old", "unknown"])
+async def test_without_a_recent_decision_a_request_waits_for_a_slow_review(monkeypatch, key: str) -> None:
+    monkeypatch.setattr("quotaapi.kube.review_cache.SLOW_SECONDS", 0)
+    clock = Clock()
+    slow, answer = slow_review()
+    async with asyncio.TaskGroup() as tasks:
+        cache = decisions(tasks, clock)
+        await cache.get("too old", Asked())
+        clock.now = 300.0
+        request = tasks.create_task(cache.get(key, slow))
+        await idle()
+        answer.set()
+
+    assert request.result() == 2
+
+
+async def test_flooding_does_not_prolong_a_revoked_right() -> None:
+    clock = Clock()
+    flood, end_of_flood = slow_review()
+    revoking, answer = slow_review()
+    answer.set()
+    async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+        cache = decisions(tasks, clock, size=100)
+        for key in ("revoked", "bystander"):
+            await cache.get(key, Asked())
+        clock.now = 10.0
+        for number in range(MAX_REVIEWS):
+            tasks.create_task(cache.get(str(number), flood, "attacker"))
+        request = tasks.create_task(cache.get("revoked", revoking, "attacker"))
+        await idle()
+
+        # By the time that this review counts as slow, the attacker has waited even longer for a slot.
+        assert await cache.get("bystander", flood, "another tenant") == 1
+        end_of_flood.set()
+
+    assert request.result() == 2

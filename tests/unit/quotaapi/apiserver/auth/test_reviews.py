@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 from multidict import CIMultiDict
@@ -21,8 +22,8 @@ from quotaapi.apiserver.auth.subject_access_review import (
 )
 from quotaapi.apiserver.auth.token_review import TokenReviewAuthenticator
 from quotaapi.apiserver.endpoints.request.request_info import parse
-from quotaapi.kube.availability import KubeApiserverHealth, MonitoredKubeApi
-from quotaapi.kube.errors import error_of
+from quotaapi.kube.availability import TOLERATED_FAILURES, KubeApiserverHealth, MonitoredKubeApi
+from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.kube_api import ClusterUnavailable, KubeResponse
 from tests.helpers.fakes.clock import Clock
 
@@ -55,6 +56,29 @@ async def test_a_review_without_an_answer_is_a_503_and_only_an_outage_extends_de
 
     assert raised.value.code == 503
     assert isinstance(raised.value, ClusterUnavailable) == (code == 500)
+
+
+@pytest.mark.parametrize(
+    ("method", "error", "stays_ready"),
+    [
+        ("POST", KubeUnavailable("no response", response_lost=True), True),
+        ("POST", error_of(KubeResponse(504, {})), True),
+        ("POST", KubeUnavailable("no connection"), False),
+        ("GET", KubeUnavailable("no response", response_lost=True), False),
+    ],
+)
+async def test_a_review_that_is_merely_slow_leaves_the_server_ready(method, error, stays_ready) -> None:
+    health = KubeApiserverHealth()
+    health.succeeded()
+    client = AsyncMock()
+    client.request.side_effect = error
+    api = MonitoredKubeApi(client, health)
+
+    for _ in range(TOLERATED_FAILURES):
+        with pytest.raises(ClusterUnavailable):
+            await (api.review("/reviews", {}) if method == "POST" else api.find("/object"))
+
+    assert (health.check() == "") is stays_ready
 
 
 async def test_an_object_that_may_not_be_read_is_not_taken_for_missing() -> None:
