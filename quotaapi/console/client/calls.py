@@ -7,8 +7,9 @@ from typing import Any, Final, TypeVar
 from apis.group import GROUP, VERSION
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.values import Object
+from quotaapi.console.client.team_roles import TEAM_ROLES, lacks_team_role
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import Forbidden, KubeError, NotServed, Refused
+from quotaapi.kube.errors import Forbidden, KubeError, NotServed, Refused, error_of
 from quotaapi.kube.kube_api import KubeResponse
 
 T = TypeVar("T")
@@ -68,6 +69,9 @@ async def call(client: KubeClient, method: str, path: str, body: object = None, 
         # A webhook can reject a change with the same status code, but reads never go through a webhook.
         if isinstance(error, NotServed) and method == "GET" and path.startswith(GROUP_PATH):
             raise ConsoleError("The API server does not serve quotas.", 404) from error
+        if isinstance(error, Forbidden) and await lacks_team_role(client, method, path):
+            status = {"message": f"{error.message.rstrip('.')}. {TEAM_ROLES}", "details": error.details}
+            raise error_of(KubeResponse(error.status, status)) from error
         raise
 
 

@@ -20,11 +20,18 @@ class HubInfo(NamedTuple):
 
 
 async def find_hub(client: KubeClient) -> HubInfo | None:
-    """Returns a member's hub, or None if the cluster isn't a member. Raises KubeError."""
+    """Returns the hub of a cluster that doesn't serve quotas, or None if it isn't a member. Raises KubeError."""
     try:
         found = (await client.request("GET", _CONFIG_MAP)).body
-    except (Forbidden, NotFound):  # In a member, everyone can read it.
+    except NotFound:
         return None
+    except Forbidden as error:
+        raise ConsoleError(
+            "This cluster does not serve quotas. If they are on a hub, run the command with the hub's --context. "
+            "To look up the hub, you need permission to get the ConfigMap kube-public/quotaapi-hub: "
+            "ask an administrator to add one of your groups to the Helm value readerGroups.",
+            403,
+        ) from error
     return HubInfo(*(text_at(found, "data", key) for key in ("url", "cluster", "meterNamespace")))
 
 

@@ -22,6 +22,7 @@ from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, call, if_readable
 from quotaapi.console.client.reads import Listing, ListRead, Read
+from quotaapi.console.client.team_roles import EDITED_BY_TEAMS, TEAM_ROLES
 from quotaapi.console.exports.csv_export import csv_text
 from quotaapi.console.web.visitors import Visitor
 from quotaapi.console.web.watched_reads import KEEP_SECONDS, WatchedReads
@@ -174,7 +175,8 @@ class Visit:
         """
         if not self.posted and not await self.may(verb, resource, namespace, name):
             place = f"the namespace {namespace}" if namespace else "all namespaces"
-            raise ConsoleError(f"You need permission to {verb} {resource} in {place}.", 403)
+            advice = f" {TEAM_ROLES}" if resource in EDITED_BY_TEAMS else ""
+            raise ConsoleError(f"You need permission to {verb} {resource} in {place}.{advice}", 403)
 
     async def user(self) -> str:
         """Returns the user's name, like `kubectl auth whoami`. It is empty before Kubernetes 1.28."""

@@ -17,7 +17,7 @@ from quotaapi.console.model.bill_values import Bill, BillRow
 from quotaapi.console.model.line_items import quantity_decimals
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.output.view import Row, View, note
-from quotaapi.console.plugin.quotas.overview import no_access, place
+from quotaapi.console.plugin.quotas.overview import access_advice, no_access, place
 from quotaapi.console.plugin.scope import Choice, chosen_bills, namespace_filter
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.ranking import TOTAL
@@ -46,7 +46,7 @@ async def read_report(session: Session, query: BillQuery, period: DayRange, only
     if not bills:
         raise ConsoleError(
             f"You don't have access to the bill of {place(session)}. "
-            "Choose a namespace with -n NAMESPACE, or a quota with --quota NAMESPACE/NAME.",
+            f"{access_advice(session)} For a quota's bill, use --quota NAMESPACE/NAME.",
             403,
         )
     for bill in bills:

@@ -21,6 +21,7 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.client.calls import NAME_RULE, ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.client.reads import ReportRead
+from quotaapi.console.client.team_roles import TEAM_ROLES
 from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable
 from quotaapi.console.plugin.output.view import note
 from quotaapi.console.plugin.output.words import at_most, suggestion
@@ -142,7 +143,9 @@ def default_quota(terms: Terms, applied: Sequence[RawAppliedQuota] | None) -> Qu
     clear choice, for example because one quota is the tightest for CPUs and another for memory.
     """
     if applied is None:
-        raise ConsoleError("You can't list this namespace's quotas, so name one with --quota NAMESPACE/NAME.")
+        raise ConsoleError(
+            f"You can't list this namespace's quotas, so name one with --quota NAMESPACE/NAME. {TEAM_ROLES}"
+        )
     if not applied:
         raise ConsoleError("No quota applies to this namespace. Choose your namespace with -n NAMESPACE.")
     requestable = [quota for quota in applied if is_requestable(quota)] or applied

@@ -14,6 +14,7 @@ from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.client.team_roles import TEAM_ROLES
 from quotaapi.console.plugin.output.view import View, note
 from quotaapi.console.plugin.quotas.eviction_table import print_evictions
 from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota_list
@@ -104,7 +105,15 @@ def no_access(what: str, session: Session, only: Choice = None) -> ConsoleError:
     """Returns the error for a user who may not read `what`, such as "quotas", in the session's namespace."""
     if only:
         what += f" of {choice_words(only)}"
-    return ConsoleError(f"You don't have access to {what} in {place(session)}. {elsewhere(session)}")
+    advice = elsewhere(session) if only else access_advice(session)
+    return ConsoleError(f"You don't have access to {what} in {place(session)}. {advice}")
+
+
+def access_advice(session: Session) -> str:
+    """Returns the next step for a user who has no access to the session's namespace."""
+    if session.namespace:
+        return f"{TEAM_ROLES} Otherwise, choose another one with -n NAMESPACE, or all with -A."
+    return elsewhere(session)
 
 
 def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:

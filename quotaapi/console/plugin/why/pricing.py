@@ -35,6 +35,7 @@ from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_readable, new_object, path_of
+from quotaapi.console.client.team_roles import TEAM_ROLES
 from quotaapi.console.plugin.why.lookup import Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import name_of
 from quotaapi.console.plugin.why.needs import Doubt, Need
@@ -167,7 +168,8 @@ class Pricing:
         question = new_object("QuotaReview", spec={"metrics": encode(usage)})
         response = await if_readable(lookup.session.call("POST", path_of("quotareviews", need.namespace), question))
         if response is None:
-            need.doubts.append(Doubt("you aren't allowed to create QuotaReviews, so budgets weren't checked."))
+            why = "you aren't allowed to create QuotaReviews, so budgets weren't checked."
+            need.doubts.append(Doubt(f"{why} {TEAM_ROLES}"))
             return ()
         status = response.body["status"]
         need.warnings += (warning for warning in status.get("warnings", ()) if EXCEEDED_QUOTA in warning)

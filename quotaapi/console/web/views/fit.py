@@ -50,7 +50,8 @@ async def cluster(visit: Visit) -> Screen:
         with visit.attempt():
             answer = await _answer(visit, await _described(visit.form), offers)
     bindings = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace))
-    return Screen("fit", bindings=bindings, offers=offers, **answer)
+    sees_profiles = bool(offers) or await visit.may("list", "cloudprofiles")
+    return Screen("fit", bindings=bindings, offers=offers, sees_profiles=sees_profiles, **answer)
 
 
 async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dict[str, object]:

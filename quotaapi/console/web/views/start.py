@@ -15,6 +15,7 @@ from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.client.team_roles import TEAM_ROLES
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.capacity import read_capacities
 from quotaapi.console.web.home import has_rights
@@ -95,7 +96,7 @@ async def choose(visit: Visit) -> Screen:
     """Asks the user to choose a namespace, and suggests the ones in which they are known to have permissions."""
     refused = visit.query.get("namespace", "")
     visit.form = {"namespace": refused}
-    return Screen("choose", found=await _own_namespaces(visit), refused=refused)
+    return Screen("choose", found=await _own_namespaces(visit), refused=refused, team_roles=TEAM_ROLES)
 
 
 async def _own_namespaces(visit: Visit) -> list[str]:

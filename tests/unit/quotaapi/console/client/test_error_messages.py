@@ -6,10 +6,12 @@ from unittest.mock import AsyncMock, Mock
 import aiohttp
 import pytest
 
-from apis.garden.v1beta1.register import QUOTA
+from apis.garden.v1beta1.register import QUOTA, RESOURCES
 from apis.meta import errors
 from quotaapi.console.client.calls import call, path_of
 from quotaapi.console.client.error_messages import Fault, faults
+from quotaapi.console.client.hub import refuse_member
+from quotaapi.console.client.team_roles import EDITED_BY_TEAMS
 from quotaapi.kube.errors import KubeError, KubeUnavailable, error_of
 from quotaapi.kube.kube_api import KubeResponse
 from tests.helpers.facts import mentions
@@ -74,3 +76,29 @@ def test_the_amounts_of_a_spent_budget_come_from_its_cause() -> None:
 
     assert message == Fault("no")
     assert mentions(amounts.text, "lab/q", "1200.00 of 1000.00 EUR")
+
+
+@pytest.mark.parametrize("is_authorized", [True, False])
+async def test_a_refused_write_only_names_a_role_if_the_user_lacks_it(is_authorized: bool) -> None:
+    client = AsyncMock()
+    review = KubeResponse(201, {"status": {"allowed": is_authorized}})
+    client.request.side_effect = [error_of(KubeResponse(403, {"message": "any words"})), review]
+
+    with pytest.raises(KubeError, match="any words") as raised:
+        await call(client, "POST", path_of("quotarequests", "lab"))
+
+    assert mentions(raised.value.message, "quotaapi:edit") is not is_authorized
+
+
+def test_the_advice_covers_all_that_teams_can_write() -> None:
+    assert {resource.plural for resource in RESOURCES if resource.writers == "edit"} == EDITED_BY_TEAMS
+
+
+async def test_a_user_who_may_not_look_up_the_hub_is_told_the_permission() -> None:
+    client = AsyncMock()
+    client.request.side_effect = [error_of(KubeResponse(status, {})) for status in (404, 403)]
+
+    with pytest.raises(KubeError) as raised:
+        await refuse_member(client, "lab")
+
+    assert mentions(raised.value.message, "kube-public/quotaapi-hub", "readerGroups")
