@@ -24,11 +24,12 @@ _HEADING = "| value | default | meaning |\n| --- | --- | --- |\n"
 _NOTICE = "{{- /* Generated from quotaapi/cli/register by `python -m hack.generate_chart`. Do not edit. */}}\n"
 _KEY = re.compile(r"( *)(\w+):")
 _NAMESPACE = "RELEASE_NAMESPACE"
+_READERS = "READER_GROUPS"
 
 
 def generated_files() -> dict[Path, str]:
     """Returns the text that each generated file should have."""
-    objects = registration(ServiceLocation(_NAMESPACE), b"")
+    objects = registration(ServiceLocation(_NAMESPACE), b"", [_READERS])
     templates = [_template(obj) for obj in objects if obj["kind"] not in ("Namespace", "APIService")]
     templates += ["{{- if .Values.readSecrets }}\n", _template(secret_reader_binding(NAME, _NAMESPACE)), "{{- end }}\n"]
     on_the_hub = "{{- if not .Values.hub.url }}\n" + "".join(templates) + "{{- end }}\n"
@@ -41,6 +42,9 @@ def _template(obj: Object) -> str:
     text = "---\n" + yaml.safe_dump({**obj, "metadata": metadata}, sort_keys=False)
     include = '{{- include "quotaapi.labels" (list $' + labels + ") | nindent 2 }}"
     text = text.replace("\nmetadata:\n", f"\nmetadata:\n  {include}\n")
+    if _READERS in text:
+        subjects = yaml.safe_dump({"subjects": obj["subjects"]}, sort_keys=False)
+        text = text.replace(subjects, 'subjects: {{ include "quotaapi.readers" . }}\n')
     return text.replace(_NAMESPACE, "{{ .Release.Namespace }}")
 
 

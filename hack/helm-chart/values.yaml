@@ -145,6 +145,9 @@ separateNodes: false
 # PriorityClass of the servers, the meter and etcd. A tenant's pod with a higher priority can preempt them.
 priorityClassName: system-cluster-critical
 
+# Groups that may read CloudProfiles and, in a member, look up its hub. It can be empty. [Change it on GKE](docs/reference/platforms.md#gke).
+readerGroups: ["system:authenticated"]
+
 # Allow the servers to get any Secret, so that they can [check that a binding's Secret exists](docs/gardener/accounts.md#the-secret).
 readSecrets: false
 

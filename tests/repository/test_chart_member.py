@@ -58,3 +58,13 @@ def test_a_hub_without_a_meter_installs_the_meters_but_no_cluster_of_its_own() -
     assert "pods" in arguments
     assert not [argument for argument in arguments if argument.endswith("=local")]
     assert ("Deployment", "quotaapi-meter") not in objects
+
+
+@pytest.mark.parametrize("values", [{}, MEMBER], ids=["hub", "member"])
+@pytest.mark.parametrize("groups", [None, [], ["a: b", "123"]])
+def test_only_the_reader_groups_are_bound(values: Object, groups: list[str] | None) -> None:
+    objects = rendered(values if groups is None else values | {"readerGroups": groups})
+
+    subjects = [subject for obj in objects.values() for subject in obj.get("subjects", ())]
+    bound = [subject["name"] for subject in subjects if subject["kind"] == "Group"]
+    assert bound == (["system:authenticated"] if groups is None else groups)

@@ -144,3 +144,12 @@ everyone, because the chart can't know kube-apiserver's addresses.
     protocol: TCP
   {{- end }}
 {{- end }}
+
+{{- /* The RBAC subjects for readerGroups. `--set readerGroups={}` gives one empty name, which is left out. */}}
+{{- define "quotaapi.readers" -}}
+{{- $subjects := list }}
+{{- range .Values.readerGroups | default list | compact }}
+{{- $subjects = append $subjects (dict "apiGroup" "rbac.authorization.k8s.io" "kind" "Group" "name" .) }}
+{{- end }}
+{{- toJson $subjects }}
+{{- end }}

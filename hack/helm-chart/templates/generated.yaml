@@ -255,10 +255,7 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: quotaapi:cloudprofile-reader
-subjects:
-- kind: Group
-  name: system:authenticated
-  apiGroup: rbac.authorization.k8s.io
+subjects: {{ include "quotaapi.readers" . }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

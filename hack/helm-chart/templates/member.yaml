@@ -1,5 +1,5 @@
 {{- if .Values.hub.url }}
-# Tells `kubectl quota` and `quotaapi doctor` where this cluster's quotas are. Every authenticated user can read it.
+# Tells `kubectl quota` and `quotaapi doctor` where this cluster's quotas are. The groups in readerGroups can read it.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -33,10 +33,7 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
   name: quotaapi-hub
-subjects:
-- apiGroup: rbac.authorization.k8s.io
-  kind: Group
-  name: system:authenticated
+subjects: {{ include "quotaapi.readers" . }}
 {{- with .Values.hub.kubeconfig }}
 ---
 apiVersion: v1

@@ -10,13 +10,12 @@ import sys
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from typing import Final
 
 from apis.group import GROUP
 from apis.meta.encoding import codec
-from apis.meta.unstructured import at
+from apis.meta.unstructured import at, list_at
 from apis.meta.values import Object
 from quotaapi.apiserver.options.config import Config
 from quotaapi.cli.connection_flags import add_connection_flags, kubeconfig_of, overrides_of
@@ -34,7 +33,7 @@ from quotaapi.cli.register.objects import (
     registration,
     serving_secret,
 )
-from quotaapi.cli.register.roles import secret_reader_binding
+from quotaapi.cli.register.roles import DEFAULT_READER_GROUPS, public_readers, secret_reader_binding
 from quotaapi.cli.register.server_files import server_kubeconfig, server_token_secret, write_server_files
 from quotaapi.cli.register.serving_secret import current_or_new, find_serving
 from quotaapi.https.service_certificate import ServiceCertificate
@@ -42,7 +41,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError, Refused
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import load_context
-from quotaapi.kube.objects import remove
+from quotaapi.kube.objects import find, remove
 
 _AGGREGATION: Final = "/apis/apiregistration.k8s.io/v1"
 
@@ -83,6 +82,8 @@ def _options(command: str, arguments: Sequence[str]) -> argparse.Namespace:
     options = parser.parse_args(arguments)
     if command == "register" and options.chart and (options.ca_file or options.dry_run):
         parser.error("--chart cannot be combined with --ca-file or --dry-run")
+    if command == "register" and options.chart and options.reader_groups is not None:
+        parser.error("--chart cannot be combined with --reader-groups: set the Helm value readerGroups instead")
     if command == "register" and options.data_dir and (options.chart or not options.external_name):
         parser.error("--data-dir is for a server outside the cluster: it needs --external-name, and excludes --chart")
     if command == "register" and options.ca_file:
@@ -111,6 +112,14 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
         f"{SERVING_SECRET})",
     )
     add(
+        "--reader-groups",
+        type=_groups,
+        action="extend",
+        metavar="GROUP,...",
+        help="groups that may read CloudProfiles, or '' for none (default: keep the groups of the "
+        f"last run, or else {','.join(DEFAULT_READER_GROUPS)})",
+    )
+    add(
         "--chart",
         action="store_true",
         help="only create or update what the Helm chart can't render: the certificates and, once a "
@@ -125,6 +134,10 @@ def _add_register_flags(parser: argparse.ArgumentParser) -> None:
     )
 
 
+def _groups(text: str) -> list[str]:
+    return [group.strip() for group in text.split(",") if group.strip()]
+
+
 def _run_register(options: argparse.Namespace) -> None:
     port = options.port or (Config().secure_port if options.data_dir else ServiceLocation().port)
     location = ServiceLocation(options.namespace, options.external_name, port)
@@ -136,10 +149,11 @@ def _run_register(options: argparse.Namespace) -> None:
         certificate_check.check_bundle(given, location.server_names[0], f"--ca-file {options.ca_file}")
     if options.dry_run:
         token = [server_token_secret(location)] if options.data_dir else []
-        _print([*registration(location, given), *token], secret=not given)
+        groups = DEFAULT_READER_GROUPS if options.reader_groups is None else options.reader_groups
+        _print([*registration(location, given, groups), *token], secret=not given)
         return
-    work = partial(_register_with_files, options) if options.data_dir else _register
-    asyncio.run(_with_client(options, lambda client: work(client, location, given)))
+    work = _register_with_files if options.data_dir else _register
+    asyncio.run(_with_client(options, lambda client: work(options, client, location, given)))
 
 
 def _run_unregister(options: argparse.Namespace) -> None:
@@ -203,13 +217,13 @@ async def _register_with_files(
     options.data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
     options.data_dir.chmod(0o700)
     # No CronJob comes back in the certificate's last month, so each run renews it.
-    serving = await _register(client, location, given, renew=True)
+    serving = await _register(options, client, location, given, renew=True)
     write_server_files(options.data_dir, await server_kubeconfig(client, location, own), serving)
     print(f"wrote the server's credentials to {options.data_dir}, where `quotaapi serve` finds them")
 
 
 async def _register(
-    client: KubeClient, location: ServiceLocation, given: bytes, *, renew: bool = False
+    options: argparse.Namespace, client: KubeClient, location: ServiceLocation, given: bytes, *, renew: bool = False
 ) -> ServiceCertificate:
     if given:
         await _check_given(client, location, given)
@@ -217,7 +231,8 @@ async def _register(
     else:
         found = await find_serving(client, location)
         serving = current_or_new(ServiceCertificate() if renew else found, found.ca_bundle, location, datetime.now(UTC))
-    objects = registration(location, serving.ca_bundle)
+    groups = await _current_reader_groups(client) if options.reader_groups is None else options.reader_groups
+    objects = registration(location, serving.ca_bundle, groups)
     for obj in objects:
         print(await apply(client, obj))
     if not given:
@@ -227,6 +242,15 @@ async def _register(
     certificates = serving.ca_bundle.count(b"BEGIN CERTIFICATE")
     print(f"registered {objects[-1]['metadata']['name']} with {certificates} CA(s) in its caBundle")
     return serving
+
+
+async def _current_reader_groups(client: KubeClient) -> Sequence[str]:
+    """Returns the groups that an earlier run has bound, so that renewing a certificate doesn't let others in."""
+    binding = next(obj for obj in public_readers(NAME, ()) if "subjects" in obj)
+    stored = await find(client, path_of(binding))
+    if stored is None:
+        return DEFAULT_READER_GROUPS
+    return [subject["name"] for subject in list_at(stored, "subjects") if subject["kind"] == "Group"]
 
 
 async def _check_given(client: KubeClient, location: ServiceLocation, bundle: bytes) -> None:

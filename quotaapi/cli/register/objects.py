@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from apis.group import GROUP, VERSION
 from apis.meta.values import Object
-from quotaapi.cli.register.roles import roles
+from quotaapi.cli.register.roles import DEFAULT_READER_GROUPS, roles
 from quotaapi.https.service_certificate import ServiceCertificate
 
 NAME: Final = "quotaapi"
@@ -36,7 +36,9 @@ class ServiceLocation:
         return [*names, *filter(None, [self.external_name])]
 
 
-def registration(location: ServiceLocation, bundle: bytes) -> Sequence[Object]:
+def registration(
+    location: ServiceLocation, bundle: bytes, reader_groups: Sequence[str] = DEFAULT_READER_GROUPS
+) -> Sequence[Object]:
     """Returns the objects that register the server, in the order in which to apply them.
 
     `bundle` contains the serving certificate's CAs in PEM format, and may be empty.
@@ -44,7 +46,7 @@ def registration(location: ServiceLocation, bundle: bytes) -> Sequence[Object]:
     return (
         _object("v1", "Namespace", location.namespace),
         _object("v1", "ServiceAccount", NAME, location.namespace),
-        *roles(NAME, location.namespace),
+        *roles(NAME, location.namespace, reader_groups),
         _service(location),
         api_service(location, bundle),
     )

@@ -32,6 +32,8 @@ from quotaapi.apiserver.composition.store_id_keeper import CONFIG_MAP
 from quotaapi.apiserver.tenants.limits import SEPARATING_VERB
 from quotaapi.kube.kube_api import BATCH
 
+DEFAULT_READER_GROUPS = (AUTHENTICATED,)
+
 _RBAC = "rbac.authorization.k8s.io"
 _READ = ("get", "list", "watch")
 _REPORT = ("get", "update", "patch")
@@ -48,10 +50,11 @@ _CLUSTER_CONTROLLERS = (
 """The controllers of Kubernetes that work on the objects of every API group."""
 
 
-def roles(name: str, namespace: str) -> Sequence[Object]:
+def roles(name: str, namespace: str, reader_groups: Sequence[str] = DEFAULT_READER_GROUPS) -> Sequence[Object]:
     """Returns all RBAC objects.
 
-    `name` is the server's service account, and is also the prefix of the objects' names.
+    `name` is the server's service account, and is also the prefix of the objects' names. `reader_groups` may read
+    the public kinds.
     """
     account = {"kind": "ServiceAccount", "name": name, "namespace": namespace}
     exemption = _rule((EXEMPTING_RESOURCE,), (EXEMPTING_VERB,))
@@ -69,7 +72,7 @@ def roles(name: str, namespace: str) -> Sequence[Object]:
         _role(f"{name}:view", _readable(visible), aggregated_to="view"),
         _role(f"{name}:edit", _writable("edit"), aggregated_to="edit"),
         _role(f"{name}:admin", _writable("admin"), aggregated_to="admin"),
-        *_public_readers(name),
+        *public_readers(name, reader_groups),
         # This role alone isn't enough to approve or deny a request. The user also needs the `approve` verb on
         # the quota.
         _role(f"{name}:approver", _approver_rules()),
@@ -168,18 +171,19 @@ def _rules(paths: Sequence[tuple[str, Sequence[str]]], verbs: Sequence[str]) -> 
     return [_rule(paths, verbs) for verbs, paths in by_verbs.items() if verbs]
 
 
-def _public_readers(name: str) -> Sequence[Object]:
-    """Returns the roles and bindings for the public kinds, which every authenticated user may read.
+def public_readers(name: str, groups: Sequence[str]) -> Sequence[Object]:
+    """Returns the roles and bindings that let these groups read the public kinds.
 
-    Each public kind gets one role and one binding.
+    Each public kind gets one role and one binding. The binding exists even without any groups, so that applying it
+    removes the earlier ones.
     """
-    everyone = {"kind": "Group", "name": AUTHENTICATED, "apiGroup": _RBAC}
+    subjects = [{"kind": "Group", "name": group, "apiGroup": _RBAC} for group in groups]
     objects: list[Object] = []
     for resource in RESOURCES:
         if resource.readers == "authenticated":
             role = f"{name}:{resource.kind.lower()}-reader"
             objects.append(_role(role, _readable([resource])))
-            objects.append(_binding(role, role, everyone))
+            objects.append(_binding(role, role, *subjects))
     return objects
 
 

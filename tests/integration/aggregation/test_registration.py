@@ -361,3 +361,17 @@ class TestOwnCertificate:
 
         assert done.returncode == 0, done.stderr
         assert mentions(done.stdout, f"127.0.0.1:{port}", "respond", "quotaapi.quotaapi.svc")
+
+
+def test_only_the_flag_changes_the_reader_groups(cluster: Cluster, config: Path) -> None:
+    def readers(*arguments: str) -> list[str]:
+        done = run(config, "register", *arguments)
+        assert done.returncode == 0, done.stderr
+        binding = cluster.applied["/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/quotaapi:cloudprofile-reader"]
+        return [subject["name"] for subject in binding["subjects"]]
+
+    assert readers() == ["system:authenticated"]
+    assert readers("--reader-groups=staff,guests") == ["staff", "guests"]
+    assert readers() == ["staff", "guests"]
+    assert readers("--reader-groups=") == []
+    assert readers() == []
