@@ -26,7 +26,7 @@ from admission.enforcement.heartbeats import Heartbeat, Sender
 from admission.interface import ObjectWrite
 from apis.garden.storage_keys import heartbeats_prefix, split_object_key
 from apis.garden.v1beta1.metering.heartbeat import TIMEOUT_SECONDS
-from apis.garden.v1beta1.metering.silence import STOP_AFTER, STOPPABLE_INDEX
+from apis.garden.v1beta1.metering.silence import STOP_AFTER, STOPPABLE_INDEX, mark_stopped
 from apis.garden.v1beta1.register import QUOTA_CLAIM
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TransactionConflict
@@ -135,7 +135,7 @@ async def _stop_claim(store: StoreOptions, key: str, seen_version: int) -> None:
             return
         old = record.object()
         new = record.object()
-        new["status"]["running"] = {}
+        mark_stopped(new)
         QUOTA_CLAIM.defaults(new)
         entries = store.managed_fields.updated(
             new, old, manager=WRITE_OPTIONS.field_manager, timestamp=store.timestamp(), subresource="status"

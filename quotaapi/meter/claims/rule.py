@@ -27,7 +27,7 @@ only one in that list. If another `web-0` is admitted in the meantime, the compa
 **A request stops being pending** when it has either succeeded or can no longer succeed:
 
     an update     when the object is at any version other than the one that the update replaces
-    a create      when an object with its uid has been seen
+    a create      when an object with its uid has been seen, by any replica
     any request   when its reservation has expired (`Reservations`)
 
 Versions are only compared for equality and never ordered, because they go backwards when etcd is restored.
@@ -172,6 +172,12 @@ class ClaimState:
         """
         admitted = {request.base.uid if request.base else "" for request in self.requests}
         return admitted | {self.uid} if self.uid else admitted
+
+    @property
+    def seen_uids(self) -> set[str]:
+        """The uids of the objects that some replica must have seen, because only the controller writes these fields."""
+        uids = self.uids if self.running and len(self.uids) == 1 else {self.uid}
+        return uids - {""}
 
     @property
     def charged(self) -> Usage:

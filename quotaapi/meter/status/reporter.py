@@ -162,7 +162,7 @@ class Reporter:
                     self._good_until = instant + TRUST_READY_SECONDS
                 elif self._inventory.backlog:
                     self._good_until = instant
-                elif self._is_stored_as_ready() and instant < self._good_until:
+                elif self.is_catching_up() or (self._is_stored_as_ready() and instant < self._good_until):
                     continue
                 if readiness != self._last or instant >= quiet_until:
                     self._last = readiness
@@ -189,7 +189,7 @@ class Reporter:
         is_listing = not (
             self.skipped or inventory.claims.error or inventory.objects.error or inventory.objects.synced.is_set()
         )
-        return is_listing and stored is not None and not is_silent(stored)
+        return is_listing and stored is not None and not (is_silent(stored) or explains_silence(stored))
 
     def delays(self) -> dict[str, int]:
         """Returns the namespaces in which the claims aren't following their objects (see `find_delays`)."""

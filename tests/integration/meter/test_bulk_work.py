@@ -222,7 +222,7 @@ async def test_a_watch_that_ends_on_time_is_only_resumed_in_the_same_history(
 
 
 async def test_a_new_replica_is_only_ready_once_it_has_listed_the_pods(replica: Replica) -> None:
-    await until(replica.metered.entry)
+    await replica.metered.until_reason("WebhookNotInForce")
     replica.cluster.holds = lambda path, _query: path == "/api/v1/pods"
     new = Replica(replica.metered, replica.team, replica.cluster, replica.server).service
     async with asyncio.TaskGroup() as tasks:

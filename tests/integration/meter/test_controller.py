@@ -15,6 +15,7 @@ import pytest
 from admission.meter_pricing.quote import FIELD_MANAGER
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.metering.silence import mark_stopped
 from apis.meta import errors
 from apis.meta.values import Object
 from quotaapi.cli.meter.preflight import connect
@@ -23,6 +24,7 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.cluster.context import MeterContext, reduced_meter
 from quotaapi.meter.controller.claim_sync import ClaimController
 from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook.handler import Webhook
 from tests.helpers.clients.api import path_of
@@ -189,6 +191,23 @@ async def test_the_end_of_a_pod_is_not_trusted_once_the_watch_has_broken(scene: 
 
     assert await scene.first_result() == "kept"
     assert await scene.metered.used(scene.team) == {"pods": "1"}
+
+
+@pytest.mark.parametrize("night", [False, True], ids=["restart", "night"])
+async def test_a_pod_that_ran_and_ended_unseen_does_not_pass_for_a_reservation(scene: Scene, night: bool) -> None:
+    await scene.watch_pods()
+    await scene.review_create()
+    await until(lambda: scene.key in scene.inventory.claims.values)
+    assert Comparison(scene.inventory).is_waiting(scene.key)
+    (claim,) = await scene.metered.api.items("QuotaClaim", scene.team)
+
+    claim["status"]["running"] = {"pods": "1"}
+    if night:
+        mark_stopped(claim)
+    scene.inventory.claims.put(claim)
+
+    assert not Comparison(scene.inventory).is_waiting(scene.key)
+    assert await scene.first_result() == "released"
 
 
 async def test_a_denial_with_the_code_409_is_a_refusal(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:

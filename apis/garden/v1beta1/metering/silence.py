@@ -6,8 +6,9 @@
 from datetime import timedelta
 from typing import Final
 
-from apis.garden.v1beta1.metering.claim_owners import is_metered, resource_of
+from apis.garden.v1beta1.metering.claim_owners import RESERVATIONS, is_metered, resource_of
 from apis.garden.v1beta1.metering.meter import PODS, RESOURCE_CLAIMS
+from apis.meta.encoding import codec
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
 
@@ -23,6 +24,22 @@ STOPPABLE_INDEX: Final = "stoppable"
 
 def stops_in_silence(claim: Object) -> bool:
     return is_metered(claim) and resource_of(claim) in STOPPED_METERS and not at(claim, "spec", "shootRef")
+
+
+def mark_stopped(claim: Object) -> None:
+    """Changes a running claim so that it no longer spends.
+
+    The claim may still record the request that created its object. As the meter does when it stops a claim, this
+    notes the object's uid. Otherwise, a pod that ends during the silence would look like one that is yet to be created.
+    """
+    claim["status"]["running"] = {}
+    try:
+        requests = codec.decode_json(text_at(claim, "metadata", "annotations", RESERVATIONS).encode()).value
+    except codec.DecodeError:
+        return
+    uids = {text_at(request, "uid") for request in requests} if isinstance(requests, list) else set()
+    if len(uids) == 1 and "" not in uids:
+        claim["spec"]["objectRef"].setdefault("uid", uids.pop())
 
 
 def stoppable_index(claim: Object) -> tuple[str, ...]:
