@@ -30,7 +30,7 @@ from quotaapi.meter.settings import MeterSettings
 from quotaapi.meter.webhook import handler, release_wait
 from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
 from tests.helpers.meter.metered_cluster import MeteredCluster
-from tests.helpers.objects.builders import a_meter, a_metered_cluster, a_pod
+from tests.helpers.objects.builders import a_core, a_meter, a_metered_cluster, a_pod
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
 
@@ -79,8 +79,8 @@ class Replica:
     def repriced(self) -> int:
         return sum(claim.state.charged.get("cost") == NANOS * 2 for claim in self.pods.claims.values.values())
 
-    async def set_price(self) -> None:
-        patch = {"spec": {"prices": [{"metric": "requests.cpu", "perHour": "2"}]}}
+    async def set_price(self, *node_prices: Object) -> None:
+        patch = {"spec": {"prices": [*node_prices, {"metric": "requests.cpu", "perHour": "2"}]}}
         headers = {"Content-Type": "application/merge-patch+json"}
         assert (await self.metered.api.request("PATCH", "meters/pods", patch, headers=headers)).status == 200
 
@@ -152,6 +152,20 @@ async def test_a_release_overtakes_a_repricing(replica: Replica) -> None:
 
     assert await replica.replace(waiting.name) == 201
     assert replica.cluster.held == 1
+
+
+async def test_a_pod_settles_at_the_node_price_from_the_latest_edit(replica: Replica) -> None:
+    node = a_core("Node", "spot")
+    node["metadata"]["labels"] = {"pool": "spot"}
+    assert (await replica.metered.kube.request("POST", "/api/v1/nodes", node)).status == 201
+    await replica.metered.patch_pod("old-0", replica.team, {"spec": {"nodeName": "spot"}})
+    started = {"status": {"phase": "Running", "startTime": "2030-01-01T00:00:00Z"}}
+    await replica.metered.patch_pod("old-0/status", replica.team, started)
+
+    await replica.set_price({"metric": "requests.cpu", "perHour": "1", "nodeLabels": {"pool": "spot"}})
+
+    await until(lambda: replica.pods.claims.values[Key(replica.team, "old-0")].state.running.get("cost") == NANOS)
+    await until(lambda: not any(replica.pods.changes.unsettled()))
 
 
 async def test_a_repricing_ends_under_churn(replica: Replica, monkeypatch: pytest.MonkeyPatch) -> None:
