@@ -201,9 +201,9 @@ class ClaimController:
         objects. Otherwise, the object is read from the cluster.
         """
         inventory = self._inventory
-        if key in inventory.objects.values:
-            await inventory.can_price.wait()
         basis = inventory.basis
+        if key in inventory.objects.values:
+            self._check_basis(basis)  # Waiting for `can_price` would tie up the workers that releases need.
         claim = inventory.claims.values.get(key)
         after = self._comparison.without_read(key, inventory.changes.take_event(key))
         if claim and after and after != claim.state:

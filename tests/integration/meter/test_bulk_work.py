@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable
 from contextlib import AsyncExitStack, aclosing
 from dataclasses import replace
+from functools import partialmethod
 from typing import Any, cast
 from unittest.mock import Mock
 from uuid import uuid4
@@ -134,10 +135,19 @@ async def replica(
         await asyncio.wait([running])
 
 
-async def test_a_release_does_not_wait_for_the_lists_after_an_edit(replica: Replica) -> None:
+async def test_a_release_does_not_wait_for_the_lists_after_an_edit(
+    replica: Replica, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sync = Mock(wraps=claim_sync.ClaimController._sync)
+    monkeypatch.setattr(claim_sync.ClaimController, "_sync", partialmethod(sync))
     replica.cluster.holds = lambda path, _query: path in ("/api/v1/pods", "/api/v1/nodes")
     await replica.set_price()
     await until(lambda: replica.cluster.held)
+    # These pods can't be priced yet, and there are enough of them to occupy all workers.
+    changed = {Key(replica.team, f"old-{number + 1}") for number in range(claim_sync.WORKERS)}
+    for key in changed:
+        await replica.metered.patch_pod(key.name, key.namespace, {"metadata": {"labels": {"changed": "true"}}})
+    await until(lambda: changed <= {call.args[1] for call in sync.call_args_list})
 
     assert await replica.replace("old-0") == 201
 
