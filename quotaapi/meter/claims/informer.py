@@ -11,7 +11,8 @@ reads them again, newest first, until it finds one that is unchanged. That is us
 just been read, so the whole cache is then verified. If none is unchanged, the webhook has to wait for the list.
 
 The claims are only set aside from a verified cache. Any other cache may mix claims from before and after a restore,
-whose resourceVersions can't be compared.
+whose resourceVersions can't be compared. For the same reason, a claim that enters an unverified cache proves nothing,
+and is always read again.
 
 A verified cache can still lack the changes between the two watches, until the list gets to them. The controller calls
 `refresh` for the claims that can't wait for that.
@@ -70,6 +71,8 @@ class ClaimInformer(Informer[Claim]):
         self._verified = verified
         self._several: dict[Key, list[Claim]] = {}
         self._newest: list[tuple[Key, Claim]] = []
+        self._unverified: set[tuple[str, Key]] = set()
+        """The hub's namespace and the object's key for each claim that was cached after `_newest` was set aside."""
         self.is_verified = False
 
     def of(self, key: Key) -> Sequence[Claim]:
@@ -118,10 +121,19 @@ class ClaimInformer(Informer[Claim]):
         return claim in map(parse_claim, items_of(response))
 
     async def _read_remaining(self, pages: AsyncIterator[Progress]) -> bool:
+        await self._refresh_unverified()
         if await self._has_unchanged_claim() and self._has_watch:
             self.error = None
             self._verify()
         return await super()._read_remaining(pages)
+
+    async def _refresh_unverified(self) -> None:
+        unverified = list(self._unverified)
+        for start in range(0, len(unverified), _READ_AT_ONCE):
+            reads = (self.refresh(namespace, key) for namespace, key in unverified[start : start + _READ_AT_ONCE])
+            for error in await asyncio.gather(*reads, return_exceptions=True):
+                if error is not None:
+                    raise error
 
     async def _has_unchanged_claim(self) -> bool:
         """Reads the newest claims until one is unchanged, and reports whether there is one. Raises KubeError."""
@@ -138,6 +150,7 @@ class ClaimInformer(Informer[Claim]):
 
     def _verify(self) -> None:
         self._newest = []
+        self._unverified.clear()
         self.is_verified = self._has_watch
         self._verified()
 
@@ -166,6 +179,10 @@ class ClaimInformer(Informer[Claim]):
         claims = [claim for claim in self.of(key) if claim.namespace != namespace]
         if new:
             claims.append(new)
+        if new and self._newest:
+            self._unverified.add((namespace, key))
+        else:
+            self._unverified.discard((namespace, key))
         if len(claims) > 1:
             self._several[key] = claims
         else:

@@ -228,6 +228,27 @@ async def test_a_full_quota_still_refuses_during_the_relist_after_a_restore(
     assert await replica.review("one-too-many") == code
 
 
+async def test_a_restore_may_lose_a_claim_that_was_read_between_the_watches(
+    replica: Replica, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(handler, "MAX_WAIT_SECONDS", 0)
+    pods = replica.pods
+    young = Key(replica.team, "young")
+    replica.cut_claims()
+    await replica.metered.delete_pod("old-9", replica.team)
+    await replica.metered.until_used(replica.team, {"pods": str(PODS - 1)})
+    await replica.metered.create_pod(young.name, replica.team)
+    await replica.metered.until_used(replica.team, {"pods": str(PODS)})
+    pods.enqueue_backlog = lambda _namespace: None
+    pods.changes.enqueue = lambda _key: None
+    await pods.claims.refresh(replica.team, young)
+    await pods.store.release(young, pods.claims.values[young])
+
+    await replica.list_first_page()
+
+    assert await replica.review("one-too-many") == 403
+
+
 async def test_a_watch_that_ends_on_time_is_only_resumed_in_the_same_history(
     replica: Replica, monkeypatch: pytest.MonkeyPatch
 ) -> None:
