@@ -164,6 +164,8 @@ class Reporter:
                     self._good_until = instant
                 elif self.is_catching_up() or (self._is_stored_as_ready() and instant < self._good_until):
                     continue
+                elif readiness.reason == NOT_WATCHING and self.is_catching_up():
+                    continue  # If no other replica is working, the server notices the missing heartbeats.
                 if readiness != self._last or instant >= quiet_until:
                     self._last = readiness
                     quiet_until = instant + QUIET_SECONDS

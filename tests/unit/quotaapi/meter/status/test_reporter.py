@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from apis.garden.v1beta1.metering.heartbeat import INTERVAL_SECONDS
-from apis.garden.v1beta1.metering.meter_status import MAX_UNCOUNTED, is_partly_ready
+from apis.garden.v1beta1.metering.meter_status import MAX_UNCOUNTED, is_partly_ready, ready_condition
 from apis.garden.v1beta1.metering.meteredcluster import MAX_CONTENT_BYTES
 from apis.meta.encoding.codec import encode
 from quotaapi.kube.errors import KubeUnavailable
@@ -102,6 +102,28 @@ def test_a_long_repricing_only_keeps_a_meter_unready_if_a_limit_depends_on_it(
     clock.now += seconds
 
     assert reporting._readiness().reason == reason
+
+
+@pytest.mark.parametrize(("reason", "has_peer"), [("Charged", True), ("NoHeartbeat", False), ("NotWatching", False)])
+async def test_a_long_first_list_does_not_hide_whether_another_replica_works(monkeypatch, reason, has_peer) -> None:
+    inventory = an_inventory("Deny", [])
+    inventory.fault = "/api/v1/pods has not been listed yet"
+    inventory.claims.error = None
+    inventory.objects = Mock(error=None, forbidden=False, synced=asyncio.Event())
+    stored = {"name": "pods", "observedGeneration": 1, "conditions": [{"type": "Ready", "reason": reason}]}
+    inventory.context.membership.entry.return_value = stored
+    clock = Clock.of_event_loop(monkeypatch)
+    monkeypatch.setattr(reporter, "TRUST_READY_SECONDS", 0)
+    monkeypatch.setattr(ObjectCounter, "count", AsyncMock(return_value=(1, {}, {})))
+    monkeypatch.setattr(reporter.Reporter, "_write", stored.update)
+    reporting = reporter.Reporter(inventory, {}, Mock(), ())
+    run_during_test(reporting.run())
+
+    for _ in range(3):
+        await clock.advance(reporter.ROUND_SECONDS)
+
+    assert reporting.is_catching_up() == has_peer
+    assert ready_condition(stored)["reason"] == ("Charged" if has_peer else "NotWatching")
 
 
 async def test_heartbeats_name_what_works_and_stop_if_the_cluster_is_unreachable(monkeypatch) -> None:
