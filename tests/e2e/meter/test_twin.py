@@ -8,25 +8,36 @@ If you find a difference, fix it or add it to docs/reference/resourcequota.md, a
 """
 
 import shlex
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.errors import Refused
+from quotaapi.meter.installation.configuration import NAME, probe_in
+from quotaapi.meter.installation.reconciler import probe
 from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
+from tests.helpers.fakes.webhooks import WebhookServer
 from tests.helpers.kubernetes.cluster import RealCluster, try_create
+from tests.helpers.kubernetes.metering import WEBHOOKS
 from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.twin.crowd import WITH_SUBRESOURCES, Crowd
 from tests.helpers.twin.life import Life
 from tests.helpers.twin.objects import CPU, LIMITS, a_sized, containers
 from tests.helpers.twin.replicas import Installation, installed
 from tests.helpers.twin.twins import Twins
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(1800)]
 
 PAGE = "docs/reference/resourcequota.md"
-SHORT_LIVES = [(seed, 1) for seed in (1, 4)]
-"""Seeds, and their number of rounds. One piles up finished pods before its back-to-back steps, and one after."""
+PLAIN_SEED = 1
+CROWDED_SEED = 4
+"""One of these seeds piles up finished pods before its back-to-back steps, and one after."""
 
 LONG_LIVES = [pytest.param(seed, 5, marks=pytest.mark.exhaustive) for seed in (101, 102, 103)]
 
@@ -42,7 +53,13 @@ def cluster(installation: Installation) -> RealCluster:
     return installation.cluster
 
 
-@pytest.mark.parametrize(("seed", "rounds"), [*SHORT_LIVES, *LONG_LIVES])
+@pytest.fixture
+def crowd(cluster: RealCluster, tmp_path: Path) -> Iterator[Crowd]:
+    with WebhookServer(tmp_path) as server:
+        yield Crowd(cluster, server)
+
+
+@pytest.mark.parametrize(("seed", "rounds"), [(PLAIN_SEED, 1), *LONG_LIVES])
 async def test_a_life_is_the_same_under_both_quotas(
     installation: Installation, api: Api, seed: int, rounds: int
 ) -> None:
@@ -52,6 +69,89 @@ async def test_a_life_is_the_same_under_both_quotas(
 
     for _ in range(rounds):
         await life.run_round()
+
+
+async def test_a_life_is_the_same_in_a_crowded_cluster(installation: Installation, api: Api, crowd: Crowd) -> None:
+    twins = Twins(installation, api, "crowded")
+    await twins.create()
+    life = Life(twins, CROWDED_SEED)
+
+    with crowd.requiring_label(), crowd.annotating():
+        await life.run_round()
+
+
+async def test_pods_are_the_same_while_two_webhooks_hang(installation: Installation, api: Api, crowd: Crowd) -> None:
+    twins = Twins(installation, api, "hanging")
+    await twins.create()
+    life = Life(twins, CROWDED_SEED)
+
+    # Each server has its own cache of decisions, and we can't choose which one gets a request.
+    with installation.servers[1].stopped(), crowd.requiring_label(), crowd.annotating():
+        await life.start_and_end_pods()
+        with crowd.hanging(1, 3):
+            await life.start_and_end_pods()
+
+
+async def run_a_pod(twins: Twins, name: str) -> None:
+    """Checks that quotaapi admits a pod, lets it spend while it runs, and releases its quota."""
+    side = twins.ours
+
+    async def is_spending() -> bool:
+        claims = (await side.api.request("GET", f"namespaces/{side.namespace}/quotaclaims")).body["items"]
+        return [claim["status"].get("running", {}).get(CPU) for claim in claims] == ["100m"]
+
+    await side.must("POST", "pods", a_sized("Pod", name, 100))
+    await side.settle()
+    await until(is_spending)
+    await side.must("DELETE", f"pods/{name}")
+    await side.settle()
+
+
+async def probe_as_meter(installation: Installation) -> None:
+    namespace, fingerprint = probe_in(installation.cluster.get(WEBHOOKS, NAME)["webhooks"])
+    client = await KubeClient.connect(installation.meter_account, time.monotonic)
+    try:
+        await probe(client, f"/api/v1/namespaces/{namespace}/secrets/{NAME}", fingerprint)
+    finally:
+        await client.close()
+
+
+@pytest.mark.exhaustive
+async def test_pods_run_while_a_webhook_hangs_for_the_default_timeout(
+    installation: Installation, api: Api, crowd: Crowd
+) -> None:
+    twins = Twins(installation, api, "default-timeout")
+    await twins.create()
+    server, other = installation.servers
+
+    with other.stopped():
+        await run_a_pod(twins, "before")
+        with crowd.hanging(1, 10, rules=[WITH_SUBRESOURCES]):
+            for name in ("first", "second"):
+                await run_a_pod(twins, name)
+                assert server.process.is_ready()
+            await probe_as_meter(installation)
+
+
+@pytest.mark.exhaustive
+async def test_the_documented_exemption_covers_the_probe_and_new_servers(
+    installation: Installation, api: Api, crowd: Crowd
+) -> None:
+    twins = Twins(installation, api, "exemption")
+    await twins.create()
+    exemption = yaml.safe_load(example("docs/tasks/meter.md", "exemption"))
+    everywhere = {"resourceRules": [WITH_SUBRESOURCES]}
+
+    with crowd.requiring_label(matchConstraints=everywhere):
+        with pytest.raises(Refused, match="cost-center"):
+            await probe_as_meter(installation)
+        await run_a_pod(twins, "without-exemption")
+
+    with crowd.hanging(1, 3, **exemption), crowd.requiring_label(matchConstraints=everywhere, **exemption):
+        await probe_as_meter(installation)
+        for server in installation.servers:
+            server.restart()
+        await run_a_pod(twins, "with-exemption")
 
 
 async def test_gates_and_infeasible_resizes_differ_as_documented(installation: Installation, api: Api) -> None:

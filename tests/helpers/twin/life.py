@@ -67,6 +67,17 @@ class Life:
             await self._twins.settle()
             await self._create_pod(cpu)
 
+    async def start_and_end_pods(self) -> None:
+        """Asks for a pod that doesn't fit, and runs two that do. This is short enough for a cluster that is slow."""
+        twins = self._twins
+        await self._make_room(2, pods=2)
+        await self._create_pod(twins.state.remaining(CPU) + 1)
+        names = [await self._create_pod(1) for _ in range(2)]
+        await twins.settle()
+        for name, ending in zip(names, ("Succeeded", "Deleted"), strict=True):
+            await twins.end_pod(name, ending)
+        await twins.settle()
+
     async def resize_pod(self) -> None:
         """Resizes a running pod to just above the limit, to the limit, and then to a random size."""
         twins = self._twins

@@ -15,6 +15,9 @@ HARD = {metric: f"{amount}{UNITS[metric]}" for metric, amount in LIMITS.items()}
 MAX_CLAIMS = 16
 """The servers' bound on a namespace's claims. The limits allow fewer objects, so only finished pods can exceed it."""
 
+COST_CENTER = {"cost-center": "research"}
+"""The label that a crowded cluster requires."""
+
 DEFAULT_CPU = 300
 LIMIT_RANGE = a_core(
     "LimitRange", "defaults", spec={"limits": [{"type": "Container", "defaultRequest": {"cpu": f"{DEFAULT_CPU}m"}}]}
@@ -22,6 +25,12 @@ LIMIT_RANGE = a_core(
 STORAGE_CLASS = a_kind(
     "storage.k8s.io/v1", "StorageClass", "growing", provisioner="example.com/none", allowVolumeExpansion=True
 )
+
+
+def with_cost_center(obj: Object) -> Object:
+    """Returns a copy of an object or a pod template that has the label `COST_CENTER`."""
+    metadata = obj["metadata"]
+    return obj | {"metadata": metadata | {"labels": metadata.get("labels", {}) | COST_CENTER}}
 
 
 def containers(cpu: int, image: str = "none") -> list[Object]:
@@ -34,13 +43,15 @@ def a_sized(kind: str, name: str, cpu: int, replicas: int = 1, **spec: object) -
     """Returns a Pod, Deployment or Job whose pods each request this much CPU."""
     workload = a_workload(kind, name, replicas, None, **spec)
     pod_spec_of(workload)["containers"] = containers(cpu)
-    return workload
+    if template := workload["spec"].get("template"):
+        workload["spec"]["template"] = with_cost_center(template)
+    return with_cost_center(workload)
 
 
 def a_growing_claim(name: str, gibibytes: int) -> Object:
     claim = a_volume_claim(name, gibibytes)
     claim["spec"]["storageClassName"] = STORAGE_CLASS["metadata"]["name"]
-    return claim
+    return with_cost_center(claim)
 
 
 def a_volume_for(claim: Object) -> Object:

@@ -10,6 +10,7 @@ from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.environment import Served, served
 from tests.helpers.kubernetes.metering import Metering
+from tests.helpers.kubernetes.people import wait_allowed
 from tests.helpers.meter.process import MeterProcess
 from tests.helpers.network.balancer import Balancer
 from tests.helpers.objects.builders import a_meter
@@ -26,12 +27,20 @@ class Replica:
     service: Balancer
 
     def restart(self) -> None:
-        """Stops the process gracefully, and starts it again. It gets no new connections until it is ready."""
+        with self.stopped():
+            pass
+
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Stops the process gracefully, and starts it afterwards. It gets no new connections until it is ready."""
         ports = self.service.backends
         self.service.backends = [port for port in ports if port != self.process.port]
         assert self.process.stop() == 0
-        self.process.start()
-        self.service.backends = ports
+        try:
+            yield
+        finally:
+            self.process.start()
+            self.service.backends = ports
         if isinstance(meter := self.process, MeterProcess):
             # A meter already answers reviews before it watches pods.
             wait_until(lambda: 'quotaapi_meter_ready{meter="pods"} 1' in meter.request("GET", "/metrics")[1])
@@ -42,6 +51,7 @@ class Installation:
     cluster: RealCluster
     servers: Sequence[Replica]
     meters: Sequence[Replica]
+    meter_account: Path
 
     def ping_meters(self) -> None:
         """Waits for a response from each meter, so that it has had CPU time for the watch events that it was sent."""
@@ -66,7 +76,8 @@ def installed(kube_bin: Path, directory: Path) -> Iterator[Installation]:
         patch = f'{{"spec": {{"service": {{"port": {api_service.port}}}}}}}'
         cluster.kubectl("patch", "apiservice", f"v1beta1.{GROUP}", "--type=merge", "-p", patch)
         url = f"--url=https://127.0.0.1:{webhook_service.port}"
-        meters = metering.start("--shutdown-delay=2s", replicas=2, address=lambda _port: url)
+        account = _meter_account(cluster)
+        meters = metering.start("--shutdown-delay=2s", replicas=2, kubeconfig=account, address=lambda _port: url)
         webhook_service.backends = [meter.port for meter in meters]
         cluster.apply(STORAGE_CLASS)
         metering.enforce(*(a_meter(name, namespaceSelector={"matchLabels": METERED}) for name in ("pods", VOLUMES)))
@@ -74,4 +85,14 @@ def installed(kube_bin: Path, directory: Path) -> Iterator[Installation]:
             cluster,
             [Replica(server, api_service) for server in servers],
             [Replica(meter, webhook_service) for meter in meters],
+            account,
         )
+
+
+def _meter_account(cluster: RealCluster) -> Path:
+    """Returns a kubeconfig with the name of the chart's account. Unlike the admin, it needs access reviews."""
+    user = "system:serviceaccount:quotaapi:quotaapi-meter"
+    cluster.kubectl("create", "clusterrolebinding", "meter", "--clusterrole=cluster-admin", f"--user={user}")
+    account = cluster.kubeconfig("meter", cluster.users.client(user))
+    wait_allowed(cluster, account, "list", "pods")
+    return account

@@ -14,7 +14,7 @@ from apis.meta.types.times import format_rfc3339
 from apis.meta.unstructured import dict_at
 from tests.helpers.clients.api import Answer, Api, Object
 from tests.helpers.objects.builders import a_core, a_quota
-from tests.helpers.twin.objects import HARD, LIMIT_RANGE, LIMITS, VOLUMES
+from tests.helpers.twin.objects import HARD, LIMIT_RANGE, LIMITS, VOLUMES, with_cost_center
 from tests.helpers.twin.snapshot import Snapshot, amount_of, container_of, name_of
 from tests.helpers.waiting import until
 
@@ -135,7 +135,8 @@ class ResourceQuotaSide(Side):
 
     async def create(self) -> None:
         await self._create_namespace({})
-        await self.must("POST", "resourcequotas", a_core("ResourceQuota", "quota", spec={"hard": HARD}))
+        quota = a_core("ResourceQuota", "quota", spec={"hard": HARD})
+        await self.must("POST", "resourcequotas", with_cost_center(quota))
 
     async def insist(self, method: str, path: str, body: object) -> Answer:
         """Repeats a request for a while if it is refused, because admission reads the usage from a cache."""
