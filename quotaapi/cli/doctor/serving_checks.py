@@ -172,6 +172,13 @@ def check_webhook(state: ClusterState) -> Iterator[Finding]:
         yield NEEDS_API
     elif state.probe_error:
         yield error("WebhookUnreachable", f"A dry run didn't reach the meter: {state.probe_error}", _CHECK_ACCESS)
+    elif state.probe_refusal:
+        problem = f"The webhook can't be tested, because the cluster refused a dry run: {state.probe_refusal}"
+        remedy = (
+            "Run this command as a cluster administrator. If you are one, "
+            'see docs/tasks/meter.md, "Exempt quotaapi from policy engines".'
+        )
+        yield error("ProbeRefused", problem, remedy)
     elif not state.webhooks and state.hub:
         yield skipped("It isn't installed. That is only right if all Meters have the action Observe.")
     elif not state.webhooks and METER not in state.workloads:

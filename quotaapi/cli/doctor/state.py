@@ -23,7 +23,7 @@ from quotaapi.cli.join import member
 from quotaapi.cli.register.objects import NAME
 from quotaapi.console.client.hub import HubInfo, find_hub
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound
+from quotaapi.kube.errors import KubeError, KubeUnavailable, NotFound, Refused
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.kube_api import CredentialRefused
 from quotaapi.kube.listing import list_all
@@ -74,7 +74,7 @@ class ClusterState:
     * `hub` is only set in a member. `hub_faults` then maps the reason of each problem that the meter's pods have with
       the hub to a message. It is None if no pod answered.
     * `webhooks` are the meter's webhooks, and `other_webhooks` are all the others. `probe_error` says why a dry run
-      didn't reach the meter.
+      didn't reach the meter, and `probe_refusal` why the cluster didn't allow that dry run.
     * `deactivated` names the Workloads that have the meter's label. It is None if the cluster has no Kueue, or if
       Kueue's API has failed with `kueue_error`. `has_kueue_webhook` says whether the value `meter.kueue` is on.
       `kueue_versions` are the versions in which the cluster serves Kueue's API.
@@ -110,6 +110,7 @@ class ClusterState:
     hub_faults: Mapping[str, str] | None = None
     webhook_configuration: Object | None = None
     probe_error: str = ""
+    probe_refusal: str = ""
     other_webhooks: Sequence[Object] = ()
     policy_bindings: Mapping[str, Object] = field(default_factory=dict)
     policies: Set[str] = frozenset()
@@ -355,6 +356,8 @@ async def _with_probe(client: KubeClient, state: ClusterState) -> ClusterState:
         await probe(client, f"/api/v1/namespaces/{namespace}/secrets/{METER}", fingerprint)
     except (KubeUnavailable, NotFound, configuration.InstallationError) as error:
         return replace(state, probe_error=str(error))
+    except Refused as error:
+        return replace(state, probe_refusal=error.message)
     return state
 
 

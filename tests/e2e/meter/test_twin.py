@@ -21,10 +21,12 @@ from quotaapi.meter.installation.configuration import NAME, probe_in
 from quotaapi.meter.installation.reconciler import probe
 from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
+from tests.helpers.facts import mentions
 from tests.helpers.fakes.webhooks import WebhookServer
 from tests.helpers.kubernetes.cluster import RealCluster, try_create
 from tests.helpers.kubernetes.metering import WEBHOOKS
 from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.server.python_process import python
 from tests.helpers.twin.crowd import WITH_SUBRESOURCES, Crowd
 from tests.helpers.twin.life import Life
 from tests.helpers.twin.objects import CPU, LIMITS, a_sized, containers
@@ -145,6 +147,8 @@ async def test_the_documented_exemption_covers_the_probe_and_new_servers(
     with crowd.requiring_label(matchConstraints=everywhere):
         with pytest.raises(Refused, match="cost-center"):
             await probe_as_meter(installation)
+        report = python.run("-m", "quotaapi", "doctor", f"--kubeconfig={installation.cluster.admin}")
+        assert mentions(" ".join(report.stdout.split()), "cost-center", "docs/tasks/meter.md"), report
         await run_a_pod(twins, "without-exemption")
 
     with crowd.hanging(1, 3, **exemption), crowd.requiring_label(matchConstraints=everywhere, **exemption):

@@ -43,6 +43,7 @@ NAMED: Object = {
     ("change", "reasons"),
     [
         (MEMBER, []),
+        (MEMBER | {"probe_refusal": "a label is missing"}, ["ProbeRefused"]),
         (MEMBER | {"hub_faults": {hub.UNREACHABLE: ""}}, [hub.UNREACHABLE]),
         (
             MEMBER | {"hub_faults": {hub.CREDENTIAL_REFUSED: ""}, "pods": [pod(METER, 0, {})], "probe_error": "down"},
