@@ -8,6 +8,7 @@ from base64 import b64decode
 import pytest
 
 from apis.garden.v1beta1.metering.meter_access import EXPRESSIONS_IGNORED
+from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.group import GROUP
 from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.values import Object
@@ -53,7 +54,7 @@ async def test_no_meter_reveals_a_password(environment, cluster, metering, fleet
     store_unvalidated(etcd_url, "tokenreviews.authentication.k8s.io", action="Warn")
     store_unvalidated(etcd_url, "secrets", charges=revealing("object"))
     store_unvalidated(etcd_url, "serviceaccounts", references=[reference], charges=revealing("references.db"))
-    cluster.wait(lambda: EXPRESSIONS_IGNORED in str(metering.conditions("secrets")))
+    cluster.wait(lambda: EXPRESSIONS_IGNORED in encode(metering.conditions("secrets")).decode())
 
     def refusal(kind: str) -> str:
         obj = a_core(kind, "another", here) | {"data": {"password": PASSWORD}}
@@ -68,8 +69,10 @@ async def test_no_meter_reveals_a_password(environment, cluster, metering, fleet
 
     await team.until_used(api, {"count/secrets": "4", LENGTH: "0"})
     assert mentions(refusal("Secret"), "exceeded quota", "count/secrets")
-    cluster.wait(lambda: EXPRESSIONS_IGNORED in str(cluster.get("meter/secrets")["status"]))
-    cluster.wait(lambda: "no expression is evaluated" in str(cluster.get("meter/configmaps")["status"]))
+    cluster.wait(lambda: EXPRESSIONS_IGNORED in ready_condition(cluster.get("meter/secrets")["status"])["message"])
+    cluster.wait(
+        lambda: "no expression is evaluated" in ready_condition(cluster.get("meter/configmaps")["status"])["message"]
+    )
     assert LENGTH not in str(team.claims())
     for plural in ("meters", "meteredclusters", "quotaclaims", "quotas", "refusals", "bills", "usagereports"):
         answer = await api.request("GET", plural)

@@ -131,7 +131,12 @@ def padded_department(name: str) -> list[Object]:
             limits = dict.fromkeys(metrics, "9")
             objects += [
                 a_quota(
-                    name=child, namespace=name, scope="shared", metrics=limits, selects=own, parent=f"{name}/{name}"
+                    name=child,
+                    namespace="default",
+                    scope="shared",
+                    metrics=limits,
+                    selects=own,
+                    parent=f"{name}/{name}",
                 ),
                 a_claim(child, dict.fromkeys(metrics[:30], "1"), namespace=f"{name}-{unit}", binding=None),
             ]
