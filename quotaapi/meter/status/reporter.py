@@ -162,7 +162,7 @@ class Reporter:
                     self._good_until = instant + TRUST_READY_SECONDS
                 elif self._inventory.backlog:
                     self._good_until = instant
-                elif self.is_catching_up() or (self._is_stored_as_ready() and instant < self._good_until):
+                elif self._is_stored_as_ready() and instant < self._good_until:
                     continue
                 elif readiness.reason == NOT_WATCHING and self.is_catching_up():
                     continue  # If no other replica is working, the server notices the missing heartbeats.
