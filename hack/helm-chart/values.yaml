@@ -47,7 +47,7 @@ resources:
     cpu: 250m
     memory: 256Mi
   limits:
-    memory: 512Mi
+    memory: 768Mi
 
 # The port on which the servers listen. By default, [private GKE clusters](docs/reference/platforms.md#gke) let kube-apiserver reach this one.
 securePort: 10250
