@@ -78,15 +78,15 @@ class MeterRestart(Event):
 
 
 class KilledServer(Event):
-    """The leader is killed, and is restarted at once."""
+    """The server that has the most watches of claims is killed, and is restarted at once."""
 
     def happen(self) -> None:
         servers = self.hub.servers
-        leader = max(servers.replicas, key=lambda replica: self.hub.metric(replica, "quotaapi_leader"))
-        say(f"killing {leader.process.name}")
+        busiest = max(servers.replicas, key=self.hub.claim_watches)
+        say(f"killing {busiest.process.name}")
         self._killed_at = time.monotonic()
-        leader.child.kill()
-        servers.remove(leader).child.wait()
+        busiest.child.kill()
+        servers.remove(busiest).child.wait()
         servers.scale_up()
         self.hub.wait_ready(servers)
         _wait_for_leader(self.hub)

@@ -120,6 +120,9 @@ class Hub(Cluster):
         page = asyncio.run(clients.read_text(replace(self.api, url=replica.url), "/metrics"))
         return sum(map(float, re.findall(rf"^{pattern} (\S+)$", page, re.MULTILINE)))
 
+    def claim_watches(self, server: Replica) -> float:
+        return self.metric(server, r'apiserver_longrunning_requests{.*resource="quotaclaims".*}')
+
     def verify(self) -> subprocess.CompletedProcess[str]:
         """Checks the sums and limits at all revisions since the last call that etcd still has."""
         command = [*servers.verify_command(_PROGRAM, self.etcd), "--continue"]
@@ -141,9 +144,8 @@ class Hub(Cluster):
         return ""
 
     def _missing_watches(self) -> str:
-        """Checks that the meters and kube-controller-manager watch the claims, and so have finished listing them."""
-        pattern = r'apiserver_longrunning_requests{.*resource="quotaclaims".*}'
-        watches = sum(self.metric(replica, pattern) for replica in self.servers.replicas)
+        """Checks that the meters and kube-controller-manager watch the claims."""
+        watches = sum(map(self.claim_watches, self.servers.replicas))
         wanted = len(self.meters.replicas) * len(METERS) + 1
         return "" if watches >= wanted else f"{watches:.0f} of {wanted} watches of claims are open"
 
