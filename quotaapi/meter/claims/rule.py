@@ -34,9 +34,13 @@ Versions are only compared for equality and never ordered, because they go backw
 
 **A claim only spends budget for what was seen running.** The amounts that spend budget are in the claim's
 `status.running`. The webhook never changes that field. The controller sets it together with the other
-amounts, after reading the object from the cluster. It trusts its cache in two more cases. One is a new claim
+amounts, after reading the object from the cluster. It also trusts its cache for two starts. One is a new claim
 for an object that already existed (see `backlog`). The other is an object's first start (`start`). When the
 spending stops, the controller sets the claim's `uid`, so a late watch event can't pass for a first start.
+
+**Bulk work needs no reads while the claim and the cached object agree on everything but the cost.** A new price then
+follows from amounts that the claim already has, so a late cache can't make it wrong. After a silence, such a claim also
+spends again. As in a backlog, the worst case is that a pod that has just ended is billed until the watch reports that.
 
 **Admission reviews can't delay an increase.** Every review changes the claim, even if kube-apiserver refuses
 the request afterwards. Suppose that a tenant keeps trying to create a pod that already exists. Each attempt

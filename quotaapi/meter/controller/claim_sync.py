@@ -82,7 +82,7 @@ class ClaimController:
         caches.
         """
         self.refused: dict[Key, str] = {}
-        self._tick = Tick(lambda key: self._loop.add(key, bulk=key not in inventory.changes.urgent))
+        self._tick = Tick(self._loop, inventory)
         inventory.changes.enqueue = self._tick.add
         inventory.enqueue_backlog = self._backlog_loop.add
 
@@ -197,8 +197,8 @@ class ClaimController:
         In this order, the write fails if the webhook reserves more quota in the meantime, so no reservation
         is lost.
 
-        The cached object is usually enough if it has just started or ended, or is in the backlog of uncharged
-        objects. Otherwise, the object is read from the cluster.
+        The cached object is usually enough if it has just started or ended, is in the backlog of uncharged
+        objects, or only has a new price. Otherwise, the object is read from the cluster.
         """
         inventory = self._inventory
         basis = inventory.basis
@@ -213,6 +213,14 @@ class ClaimController:
         elif found := self._comparison.unclaimed(key):
             after = inventory.charges.settle(None, found, (), self._context.limited, is_selected=True)
             return await self._store(key, None, after, self._attribution(found, None))
+        elif claim and (after := self._comparison.with_same_usage(key)):
+            if await self._live_basis.read() != basis:
+                raise Outdated
+            return await self._store(key, claim, after, claim.attribution)
+        return await self._sync_with_read(key, claim, basis)
+
+    async def _sync_with_read(self, key: Key, claim: Claim | None, basis: PriceBasis) -> str:
+        inventory = self._inventory
         reservations = self._follow(key, claim)
         stored = self._comparison.stored_creates(key, claim)
         async with self._reading:

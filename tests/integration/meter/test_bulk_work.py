@@ -153,15 +153,32 @@ async def test_a_release_does_not_wait_for_the_lists_after_an_edit(
 
 
 async def test_a_release_overtakes_a_repricing(replica: Replica) -> None:
-    replica.cluster.holds = lambda path, _query: path.endswith(f"/{replica.team}/pods")
+    replica.server.holds = lambda path, _query: path.endswith("/meters")
     await replica.set_price()
-    await until(lambda: replica.cluster.held)
+    await until(lambda: replica.server.held)
     # The pods that are only waiting for their turn don't count toward a gap in the bill.
     (in_progress,) = replica.pods.changes.unconfirmed
     waiting = next(key for key in replica.pods.objects.values if key != in_progress)
 
     assert await replica.replace(waiting.name) == 201
-    assert replica.cluster.held == 1
+    assert replica.server.held == 1
+
+
+async def test_a_repricing_only_reads_a_pod_whose_usage_differs_too(replica: Replica) -> None:
+    replica.cluster.holds = lambda path, _query: path.endswith(f"/{replica.team}/pods")
+    await replica.set_price()
+    await until(lambda: replica.repriced() == PODS and not any(replica.pods.changes.unsettled()))
+    assert not replica.cluster.held
+
+    # The cache is late, and has the pod as it was before a resize.
+    key = Key(replica.team, "old-0")
+    found = replica.pods.objects.values[key]
+    smaller = found.price.usage | {"requests.cpu": NANOS // 2, "cost": NANOS}
+    replica.pods.objects.values[key] = replace(found, price=replace(found.price, usage=smaller))
+    replica.pods.changes.add(key, bulk=True)
+
+    await until(lambda: replica.cluster.held)
+    assert replica.repriced() == PODS
 
 
 async def test_a_pod_settles_at_the_node_price_from_the_latest_edit(replica: Replica) -> None:
