@@ -7,13 +7,14 @@ from typing import Final
 from uuid import uuid4
 
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import at, is_terminating, text_at
+from apis.meta.unstructured import at, dict_at, is_terminating, text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import Conflict, KubeError
+from quotaapi.kube.errors import Conflict, KubeError, Refused
 from quotaapi.kube.events import ClusterEvent
 from quotaapi.kube.keys import Key
 from quotaapi.meter.api_resources import ApiResource
+from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.eviction.notices import stop_seconds
 
 _log = logging.getLogger(__name__)
@@ -68,9 +69,22 @@ def pod_event(pod: Key, uid: str, reason: str, message: str, now: datetime) -> C
 
 
 async def create_event(cluster: KubeClient, event: ClusterEvent) -> None:
-    """Creates an Event. Unlike the EventRecorder, this only returns once the cluster has stored it."""
-    path = _EVENTS.path(event.involved["namespace"])
-    await cluster.request("POST", path, event.body(event.happened))
+    """Creates an Event for a pod. Unlike the EventRecorder, this only returns once the cluster has stored it.
+
+    A policy may require labels on everything, so a refused Event is sent again with its pod's labels. The first
+    attempt has none, because a tenant could choose labels that make it fail.
+    """
+    pod = Key(event.involved["namespace"], event.involved["name"])
+    path = _EVENTS.path(pod.namespace)
+    body = event.body(event.happened)
+    try:
+        await cluster.request("POST", path, body)
+    except Refused:
+        labels = dict_at((await read(cluster, _PODS, pod)).obj, "metadata", "labels")
+        if not labels:
+            raise
+        body["metadata"]["labels"] = labels
+        await cluster.request("POST", path, body)
 
 
 async def evict(cluster: KubeClient, pod: Object, now: datetime) -> bool:

@@ -1,11 +1,16 @@
 """The Events that tell a team about evictions."""
 
 from datetime import UTC, datetime
+from unittest.mock import AsyncMock
 
 import pytest
 
+from apis.meta.unstructured import at
+from apis.meta.values import Object
+from quotaapi.kube.errors import error_of
 from quotaapi.kube.keys import Key
-from quotaapi.meter.eviction.pod_api import CANCELLED, EVICTED, NOTICE, pod_event
+from quotaapi.kube.kube_api import KubeResponse
+from quotaapi.meter.eviction.pod_api import CANCELLED, EVICTED, NOTICE, create_event, pod_event
 
 
 @pytest.mark.parametrize(("reason", "event_type"), [(NOTICE, "Warning"), (EVICTED, "Warning"), (CANCELLED, "Normal")])
@@ -13,3 +18,21 @@ def test_every_event_but_a_cancellation_is_a_warning(reason: str, event_type: st
     now = datetime.now(UTC)
 
     assert pod_event(Key("shop", "web"), "uid", reason, "A message.", now).body(now)["type"] == event_type
+
+
+async def test_a_policy_that_requires_the_pods_labels_does_not_block_its_notice() -> None:
+    pod = {"metadata": {"namespace": "shop", "name": "web", "labels": {"cost-center": "7"}}}
+    stored = []
+
+    def answer(method: str, _path: str, body: Object | None = None, **_options: object) -> KubeResponse:
+        if method == "GET":
+            return KubeResponse(200, {"apiVersion": "v1", "kind": "PodList", "metadata": {}, "items": [pod]})
+        if not at(body, "metadata", "labels", "cost-center"):
+            raise error_of(KubeResponse(422, {"message": "everything needs a cost center"}))
+        stored.append(at(body, "reason"))
+        return KubeResponse(201, {})
+
+    cluster = AsyncMock(request=AsyncMock(side_effect=answer))
+    await create_event(cluster, pod_event(Key("shop", "web"), "uid", NOTICE, "A message.", datetime.now(UTC)))
+
+    assert stored == [NOTICE]
