@@ -13,6 +13,7 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Conflict, KubeError, Refused
 from quotaapi.kube.events import ClusterEvent
 from quotaapi.kube.keys import Key
+from quotaapi.kube.kube_api import ADMISSION_TIMEOUT_SECONDS
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.eviction.notices import stop_seconds
@@ -35,12 +36,6 @@ _RIGHTS: Final = (
 _STRATEGIC_MERGE_PATCH: Final = "application/strategic-merge-patch+json"
 _DEFAULT_STOP_SECONDS: Final = 30
 _EVENT_LIFETIME: Final = timedelta(minutes=10)
-_EVICTION_TIMEOUT_SECONDS: Final = 20.0
-"""The timeout for an eviction request.
-
-It is long because kube-apiserver retries for more than ten seconds before it reports a conflict. Tenants can
-cause such conflicts, so the meter has to wait for that response, and then delete the pod instead.
-"""
 
 
 async def has_rights(cluster: KubeClient) -> bool:
@@ -51,7 +46,9 @@ async def has_rights(cluster: KubeClient) -> bool:
             "kind": "SelfSubjectAccessReview",
             "spec": {"resourceAttributes": attributes},
         }
-        response = await cluster.request("POST", _ACCESS_REVIEWS.path(), review)
+        response = await cluster.request(
+            "POST", _ACCESS_REVIEWS.path(), review, timeout_seconds=ADMISSION_TIMEOUT_SECONDS
+        )
         if not at(response.body, "status", "allowed"):
             return False
     return True
@@ -78,13 +75,13 @@ async def create_event(cluster: KubeClient, event: ClusterEvent) -> None:
     path = _EVENTS.path(pod.namespace)
     body = event.body(event.happened)
     try:
-        await cluster.request("POST", path, body)
+        await cluster.request("POST", path, body, timeout_seconds=ADMISSION_TIMEOUT_SECONDS)
     except Refused:
         labels = dict_at((await read(cluster, _PODS, pod)).obj, "metadata", "labels")
         if not labels:
             raise
         body["metadata"]["labels"] = labels
-        await cluster.request("POST", path, body)
+        await cluster.request("POST", path, body, timeout_seconds=ADMISSION_TIMEOUT_SECONDS)
 
 
 async def evict(cluster: KubeClient, pod: Object, now: datetime) -> bool:
@@ -107,12 +104,14 @@ async def evict(cluster: KubeClient, pod: Object, now: datetime) -> bool:
         "deleteOptions": options,
     }
     try:
-        await cluster.request("POST", f"{path}/eviction", eviction, timeout_seconds=_EVICTION_TIMEOUT_SECONDS)
+        # kube-apiserver retries for more than ten seconds before it reports a conflict. Tenants can cause such
+        # conflicts, so the meter has to wait for that response, and then delete the pod instead.
+        await cluster.request("POST", f"{path}/eviction", eviction, timeout_seconds=ADMISSION_TIMEOUT_SECONDS)
     except KubeError as error:
         if not _is_tenants_obstacle(error):
             raise
         await _mark_disrupted(cluster, path, metadata["uid"], now)
-        await cluster.request("DELETE", path, options)
+        await cluster.request("DELETE", path, options, timeout_seconds=ADMISSION_TIMEOUT_SECONDS)
     return not is_terminating(pod)
 
 
@@ -126,7 +125,13 @@ async def _mark_disrupted(cluster: KubeClient, path: str, uid: str, now: datetim
     }
     patch = {"metadata": {"uid": uid}, "status": {"conditions": [condition]}}
     try:
-        await cluster.request("PATCH", f"{path}/status", patch, content_type=_STRATEGIC_MERGE_PATCH)
+        await cluster.request(
+            "PATCH",
+            f"{path}/status",
+            patch,
+            content_type=_STRATEGIC_MERGE_PATCH,
+            timeout_seconds=ADMISSION_TIMEOUT_SECONDS,
+        )
     # A tenant can make this fail, for example by padding the pod, so it must not prevent the deletion.
     except KubeError as error:
         _log.warning("cannot add the condition DisruptionTarget to %s: %s", path, error)

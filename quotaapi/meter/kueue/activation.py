@@ -14,6 +14,7 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import Conflict, NotFound
 from quotaapi.kube.events import ClusterEvent
+from quotaapi.kube.kube_api import ADMISSION_TIMEOUT_SECONDS
 from quotaapi.meter.kueue.workloads import Workload
 
 WAITING: Final = "WaitingForBudget"
@@ -68,7 +69,9 @@ async def _patch(cluster: KubeClient, workload: Workload, metadata: Object, *, i
     patch = {"metadata": {**metadata, "resourceVersion": workload.version}, "spec": {"active": is_active}}
     query = {"fieldManager": "quotaapi-meter"}
     try:
-        await cluster.request("PATCH", path, patch, query=query, content_type=MERGE_PATCH)
+        await cluster.request(
+            "PATCH", path, patch, query=query, content_type=MERGE_PATCH, timeout_seconds=ADMISSION_TIMEOUT_SECONDS
+        )
     except (Conflict, NotFound):
         return False
     return True

@@ -23,6 +23,7 @@ from apis.meta.values import Object, ReadOnlyObject
 from quotaapi import __version__
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.kube.errors import Conflict, KubeError
+from quotaapi.kube.kube_api import ADMISSION_TIMEOUT_SECONDS
 from quotaapi.kube.objects import find
 from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.cluster.membership import obstacle
@@ -122,7 +123,13 @@ class ClusterStatus:
         status["meters"] = within_size_limit([entries[name] for name in sorted(entries)])
         if status != cluster["status"]:
             path = f"{self._context.membership.path}/status"
-            await self._context.server.request("PUT", path, {**cluster, "status": status}, query=_WRITE_OPTIONS)
+            await self._context.server.request(
+                "PUT",
+                path,
+                {**cluster, "status": status},
+                query=_WRITE_OPTIONS,
+                timeout_seconds=ADMISSION_TIMEOUT_SECONDS,
+            )
         self._pending = {name: entry for name, entry in self._pending.items() if entry is not pending.get(name)}
         self._reported = view
         if is_due:

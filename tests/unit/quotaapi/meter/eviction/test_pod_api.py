@@ -7,10 +7,10 @@ import pytest
 
 from apis.meta.unstructured import at
 from apis.meta.values import Object
-from quotaapi.kube.errors import error_of
+from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.keys import Key
-from quotaapi.kube.kube_api import KubeResponse
-from quotaapi.meter.eviction.pod_api import CANCELLED, EVICTED, NOTICE, create_event, pod_event
+from quotaapi.kube.kube_api import TIMEOUT_SECONDS, KubeResponse
+from quotaapi.meter.eviction.pod_api import CANCELLED, EVICTED, NOTICE, create_event, evict, has_rights, pod_event
 
 
 @pytest.mark.parametrize(("reason", "event_type"), [(NOTICE, "Warning"), (EVICTED, "Warning"), (CANCELLED, "Normal")])
@@ -36,3 +36,25 @@ async def test_a_policy_that_requires_the_pods_labels_does_not_block_its_notice(
     await create_event(cluster, pod_event(Key("shop", "web"), "uid", NOTICE, "A message.", datetime.now(UTC)))
 
     assert stored == [NOTICE]
+
+
+async def test_an_eviction_outlasts_a_webhook_that_hangs_for_its_default_timeout() -> None:
+    methods = []
+
+    def answer(
+        method: str, path: str, _body: Object, timeout_seconds: float = TIMEOUT_SECONDS, **_options: object
+    ) -> KubeResponse:
+        if timeout_seconds <= 10:
+            raise KubeUnavailable("no response in time", response_lost=True)
+        if path.endswith("/eviction"):
+            raise error_of(KubeResponse(429, {"details": {"causes": [{"reason": "DisruptionBudget"}]}}))
+        methods.append(method)
+        return KubeResponse(200, {"status": {"allowed": True}})
+
+    cluster = AsyncMock(request=AsyncMock(side_effect=answer))
+    now = datetime.now(UTC)
+
+    assert await has_rights(cluster)
+    await create_event(cluster, pod_event(Key("shop", "web"), "uid", NOTICE, "A message.", now))
+    assert await evict(cluster, {"metadata": {"namespace": "shop", "name": "web", "uid": "uid"}}, now)
+    assert methods[-2:] == ["PATCH", "DELETE"]
