@@ -17,7 +17,7 @@ from quotaapi.cli.doctor.state import ClusterState, read_state
 from quotaapi.cli.doctor.workload_checks import workload_name
 from quotaapi.console.plugin.why.backoff import wake
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import KubeError
+from quotaapi.kube.errors import KubeError, KubeUnavailable
 
 _POLL_SECONDS: Final = 10
 _QUIET_SECONDS: Final = 60
@@ -30,8 +30,8 @@ async def wake_workloads(client: KubeClient, is_recovering: Callable[[ClusterSta
     began = time.monotonic()
     quiet_since = began
     woken: set[str] = set()
+    state = await read_state(client)
     while True:
-        state = await read_state(client)
         if time.monotonic() > began + _TIMEOUT_SECONDS:
             return state
         has_progress = await _wake_admitted(client, state, woken)
@@ -41,7 +41,18 @@ async def wake_workloads(client: KubeClient, is_recovering: Callable[[ClusterSta
             quiet_since = time.monotonic()
         elif not is_any_waiting or time.monotonic() > quiet_since + _QUIET_SECONDS:
             return state
+        state = await _next_state(client, deadline=began + _TIMEOUT_SECONDS)
+
+
+async def _next_state(client: KubeClient, deadline: float) -> ClusterState:
+    """Reads the state after a pause. A cluster that is starting may drop requests, so it retries until `deadline`."""
+    while True:
         await asyncio.sleep(_POLL_SECONDS)
+        try:
+            return await read_state(client)
+        except KubeUnavailable:
+            if time.monotonic() > deadline:
+                raise
 
 
 async def _wake_admitted(client: KubeClient, state: ClusterState, woken: set[str]) -> bool:

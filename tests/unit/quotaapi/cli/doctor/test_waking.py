@@ -32,7 +32,7 @@ class Outcome(NamedTuple):
     seconds: float
 
 
-def wake(*states: ClusterState, failures: Sequence[Exception] = ()) -> Outcome:
+def wake(*states: ClusterState | Exception, failures: Sequence[Exception] = ()) -> Outcome:
     """Runs the command with a simulated clock, while the cluster goes through the states and stays in the last one."""
     pauses: list[float] = []
     client = AsyncMock()
@@ -78,3 +78,10 @@ def test_only_an_outage_uses_up_the_whole_timeout() -> None:
     for stuck in (wake(FULL), wake(FITS)):
         assert stuck.exit_code == 0
         assert stuck.seconds < outage.seconds
+
+
+def test_one_failed_read_does_not_end_the_wait() -> None:
+    busy = KubeUnavailable("no response within 10 s")
+
+    assert wake(DOWN, busy, FITS, SOUND).patched == [WEB_PATH]
+    assert wake(DOWN, busy).exit_code == 2
