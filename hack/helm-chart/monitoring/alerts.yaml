@@ -252,6 +252,13 @@ groups:
       severity: warning
     annotations:
       summary: CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} was due over an hour ago, and has not succeeded since.
+  - alert: QuotaapiQuotasLeftOut
+    expr: max by (job, quota_namespace) (quotaapi_quotas_left_out) > 0
+    for: 15m
+    labels:
+      severity: warning
+    annotations:
+      summary: Some child quotas in namespace {{ $labels.quota_namespace }} have too many series, so their limits and budgets get no alerts.
   - alert: QuotaapiOrphanedObjects
     expr: max by (job) (quotaapi_orphaned_objects) > 0
     for: 15m

@@ -431,6 +431,21 @@ tests:
       exp_annotations:
         summary: CronJob failing/quotaapi-verify was due over an hour ago, and has not succeeded since.
 
+- name: a department's quotas have too many series
+  interval: 1m
+  input_series:
+  - series: 'quotaapi_quotas_left_out{job="quotaapi", instance="a", quota_namespace="research"}'
+    values: 2x20
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuotaapiQuotasLeftOut
+  - eval_time: 20m
+    alertname: QuotaapiQuotasLeftOut
+    exp_alerts:
+    - exp_labels: {severity: warning, job: quotaapi, quota_namespace: research}
+      exp_annotations:
+        summary: Some child quotas in namespace research have too many series, so their limits and budgets get no alerts.
+
 - name: a ledger is ahead of the clock of a replica
   interval: 1m
   input_series:
