@@ -171,7 +171,7 @@ class WatchCache:
         contains the hidden records under it, with empty `Facts`. Objects that don't have the `required_field` may be
         left out.
         """
-        store = self._stores.get(resource_prefix_of(prefix))
+        store = self.store(prefix)
         if store is not None:
             return (store.entries[key] for key in store.keys(prefix, start_after, required_field))
         records = self._hidden.under(prefix)
