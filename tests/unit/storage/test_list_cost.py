@@ -100,7 +100,8 @@ async def test_a_replica_that_is_behind_waits_instead_of_reading_everything(
     backend: MemoryBackend, monkeypatch: pytest.MonkeyPatch, *, is_first_page: bool
 ) -> None:
     monkeypatch.setattr(freshness, "SECONDS_PER_OBJECT", 1)  # as if there were many more objects
-    async with running(backend, backend.commit, timeouts=ReadTimeouts(catch_up_seconds=0)) as behind:
+    timeouts = ReadTimeouts(catch_up_seconds=0, future_seconds=60)
+    async with running(backend, backend.commit, timeouts=timeouts) as behind:
         await idle()
         backend.write(storing(MINE))  # Open watches only receive this with the next commit.
         async with running(backend, backend.commit) as ahead:
