@@ -39,7 +39,7 @@ def main() -> None:
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    # The servers must be stopped in this case too.
+    # Treat SIGTERM like Ctrl-C, so that the servers are stopped.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
 
     print(_environment(options), end="\n\n", flush=True)

@@ -6,7 +6,7 @@ measured. Local processes take the place of pods.
 """
 
 import asyncio
-import json  # noqa: TID251 -- the benchmarks import nothing of the product
+import json  # noqa: TID251 -- a comparison must not depend on this checkout's codec
 import re
 import subprocess
 import time

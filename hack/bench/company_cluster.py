@@ -1,6 +1,6 @@
 """A kube-apiserver with the company's namespaces and users. A stand-alone server would let everyone see everything."""
 
-import json  # noqa: TID251 -- the benchmarks import nothing of the product
+import json  # noqa: TID251 -- a comparison must not depend on this checkout's codec
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path

@@ -3,7 +3,7 @@
 Usage: idle_webhook.py PORT CERT KEY
 """
 
-import json  # noqa: TID251 -- the benchmarks import nothing of the product
+import json  # noqa: TID251 -- a comparison must not depend on this checkout's codec
 import ssl
 import sys
 

@@ -1,6 +1,6 @@
 """Starts the servers to be measured. Each listens on the loopback interface and has its own etcd."""
 
-import json  # noqa: TID251 -- the benchmarks import nothing of the product
+import json  # noqa: TID251 -- a comparison must not depend on this checkout's codec
 import os
 import re
 import shutil

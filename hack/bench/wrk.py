@@ -3,7 +3,7 @@
 Each connection sends its next request as soon as it has the response to the previous one.
 """
 
-import json  # noqa: TID251 -- the benchmarks import nothing of the product
+import json  # noqa: TID251 -- a comparison must not depend on this checkout's codec
 import os
 import subprocess
 import uuid

@@ -215,9 +215,8 @@ class Morning(Event):
             yield f"{wrong:,} namespaces were not billed ten minutes for each pod"
 
     def _bill(self, day: date) -> Object:
-        (bill,) = self.hub.request("GET", f"{API}/bills?from={day}&to={day}&metrics=pods&limit={MAX_PAGE_ROWS}")[
-            "items"
-        ]
+        path = f"{API}/bills?from={day}&to={day}&metrics=pods&limit={MAX_PAGE_ROWS}"
+        (bill,) = self.hub.request("GET", path)["items"]
         return dict(bill)
 
 
