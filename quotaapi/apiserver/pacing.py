@@ -26,6 +26,7 @@ _LISTEN_SECONDS: Final = 0.001
 """The time in which a request that arrived during a slice gets from its socket to the start of its write."""
 
 _TASK_SECONDS: Final = 0.001
+"""How much of a slice a controller uses up by starting one task."""
 
 WaitForWrites = Callable[[float], Awaitable[object]]
 """Waits until no write is in progress, for at most the given number of seconds."""

@@ -3,7 +3,8 @@
 A quota has series for each of its metrics, and with `scope: project`, for each of its namespaces too. Department admins
 could multiply those until a scrape fails, and with it everyone's alerts. A single maximum wouldn't help, because one
 department could use it up. So the maximum applies separately to the child quotas that are stored in each namespace,
-which is where a department admin has their permissions. Only administrators create other quotas, so those have none.
+which is where a department admin has their permissions. Other quotas have no maximum, because only administrators
+can create them.
 """
 
 from collections import Counter

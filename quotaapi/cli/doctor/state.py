@@ -46,7 +46,7 @@ SPACE_CHECK: Final = "healthz/etcd-space"
 CACHE_CHECK: Final = "readyz/watch-cache"
 CLUSTER_CHECK: Final = "readyz/kube-apiserver"
 STARTUP_CHECK: Final = "readyz/startup"
-"""These six are health endpoints of a server."""
+"""These are health endpoints of a server."""
 
 _MAX_SELECTOR_TERMS: Final = 50
 _ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"

@@ -108,6 +108,7 @@ class ClaimInformer(Informer[Claim]):
             self._newest = heapq.nlargest(NEWEST_CLAIMS, self._claims(), key=_write_order)
 
     async def _can_resume(self, version: str) -> bool:
+        """Reports whether the server had the newest cached claim at `version`. Raises KubeError."""
         current = ((key, claim) for key, claim in self._claims() if not self._may_be_stale(claim.namespace, key))
         if (newest := max(current, key=_write_order, default=None)) is None:
             return True

@@ -32,7 +32,7 @@ class Changes:
         """Maps the uid of each deleted object to the monotonic time at which it can be forgotten."""
 
     def add(self, key: Key, *, bulk: bool = False) -> None:
-        """Marks a key as unsettled, and tells the controller. A `bulk` key isn't added to `unconfirmed`."""
+        """Marks a key as unsettled, and tells the controller. With `bulk`, it doesn't become urgent or unconfirmed."""
         self._unsettled[key.namespace].add(key)
         if not bulk:
             self.urgent.add(key)

@@ -42,7 +42,7 @@ class Replica:
             self.process.start()
             self.service.backends = ports
         if isinstance(meter := self.process, MeterProcess):
-            # A meter already answers reviews before it watches pods.
+            # A replica passes /readyz before it considers the Meter ready.
             wait_until(lambda: 'quotaapi_meter_ready{meter="pods"} 1' in meter.request("GET", "/metrics")[1])
 
 
