@@ -177,6 +177,7 @@ class Morning(Event):
     """All servers and meters start at once, after a day in which they were off. Both etcds have kept running."""
 
     _started_at = inf
+    _listed_at = inf
 
     def prepare(self) -> None:
         hub = self.hub
@@ -198,11 +199,25 @@ class Morning(Event):
         hub.wait_ready(hub.meters)
         self._started_at = time.monotonic()
         self.notes.append(f"The meters were ready after {self._started_at - start:.0f} s.")
+        hub.wait(self._listing_meter)
+        self._listed_at = time.monotonic()
+        self.notes.append(f"The meters had listed the pods after {self._listed_at - start:.0f} s.")
         self.population.wait_billed()
         _wait_recorded(hub, self.population, self._day, self._revision)
 
     def unavoidable(self, refused: Sequence[Attempt]) -> list[Attempt]:
-        return [attempt for attempt in refused if attempt.sent < self._started_at]
+        """Returns the refusals of the start-up. The quota of pods that ended at night is only free after the lists."""
+        return [
+            attempt
+            for attempt in refused
+            if attempt.sent < (self._listed_at if QUOTA_EXCEEDED in attempt.causes else self._started_at)
+        ]
+
+    def _listing_meter(self) -> str:
+        for replica in self.hub.meters.replicas:
+            if not self.hub.metric(replica, 'quotaapi_meter_syncs_total{meter="pods",result="written"}'):
+                return f"{replica.process.name} is still listing"
+        return ""
 
     def faults(self) -> Iterator[str]:
         """Checks the bill of the day on which the hub was switched off. A single pod that was missed adds hours."""
