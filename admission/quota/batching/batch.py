@@ -105,12 +105,14 @@ class BatchProcessor:
             if waiter.trace is not None:
                 waiter.trace.step("wait for the batch")
         clock = asyncio.get_running_loop().time
-        deadline = clock() + self._timeout
+        began = clock()
+        deadline = began + self._timeout
         keys = [*batch.keys, *idle_spending_keys(batch.keys)]
         for attempt in itertools.count():
             if attempt > self._retries:
                 if clock() > deadline:
                     break
+                await self._turns.ask(batch.keys, began)
                 await asyncio.sleep(self._pause_seconds())
             snapshots = dict(await self._transactor.newest(keys))
             self._requeue_changed(batch, snapshots)

@@ -3,6 +3,7 @@
 import asyncio
 import random
 from collections.abc import Awaitable, Callable
+from functools import partial
 from itertools import count
 
 import pytest
@@ -63,6 +64,31 @@ def test_two_busy_replicas_rarely_conflict_and_neither_starves(commit_seconds: f
         assert max(waits[len(waits) // 2 :]) < 6 * commit_seconds
 
     simulate(scenario, commit_seconds)
+
+
+def test_a_replica_that_wins_every_race_is_asked_for_a_turn() -> None:
+    backend = MemoryBackend()
+    burst = 200
+
+    async def commit(seconds: float, transaction: Transaction) -> Committed:
+        await asyncio.sleep(seconds)
+        return await backend.commit(transaction)
+
+    async def run() -> int:
+        """Returns how many creates the fast replica completes while the slow one needs a single one."""
+        async with replica(backend, partial(commit, 0.01)) as fast, replica(backend, partial(commit, 0.06)) as slow:
+            await prepare(fast, cpus="1M")
+            await slow.stack.reflector.wait_for_revision(backend.revision, 5)
+            waiting = asyncio.ensure_future(create(slow))
+            overtaken = 0
+            while overtaken < burst and not waiting.done():
+                await create(fast)
+                overtaken += 1
+            await waiting
+            return overtaken
+
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        assert runner.run(run()) < burst / 2
 
 
 def test_a_replica_stops_waiting_once_the_other_is_idle() -> None:
