@@ -37,8 +37,8 @@ from quotaapi.meter.cluster.context import MeterContext
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.endings import Ending
 
-RELEASE_SECONDS: Final = 2.5
-"""How far into its review a request may wait. That is enough for the longest tick and the release itself."""
+RELEASE_SECONDS: Final = 5.0
+"""How far into its review a request may wait. That covers the longest tick, and a release during bulk work."""
 
 Attempt = Callable[[AdmittedRequest], Awaitable[Sequence[str]]]
 """Tries to reserve quota for a request. It returns the server's warnings, or raises ClaimRefused."""
