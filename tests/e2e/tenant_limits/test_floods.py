@@ -34,6 +34,7 @@ from tests.helpers.network.balancer import Balancer
 from tests.helpers.objects.builders import a_meter, a_quota, an_object
 from tests.helpers.server.chart import rendered
 from tests.helpers.server.process import peak_bytes
+from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -164,6 +165,7 @@ async def test_a_departments_largest_reports_get_no_pod_of_another_team_refused(
         admin = Attacker(session, department, outcomes, asyncio.Semaphore(4))
         senders = [tasks.create_task(admin.keep_sending(flood, 0)) for _ in range(4)]
         pods = await create_pods(api, victims.namespaces[0], 7)
+        await until(lambda: len(outcomes) > 1)
         for sender in senders:
             sender.cancel()
 

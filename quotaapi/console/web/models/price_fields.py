@@ -112,7 +112,7 @@ def increase_text(price: Object, currency: str) -> str:
     cluster = f" in the cluster {price['cluster']}" if "cluster" in price else ""
     return (
         f"The price of {metric_word(price['metric'])}{nodes}{cluster} would rise more than tenfold, to {amount} "
-        f"per hour{unit}. It would apply immediately to everything that is running."
+        f"per hour{unit}. It would also apply to everything that is running."
     )
 
 
