@@ -98,7 +98,7 @@ class Turns:
         stored = self._transactor.known(TURN_WANTED)
         if stored is None or stored.record is None or stored.mod_revision == self._handled_revision:
             return set()
-        wanted = written.keys() & codec.decode_leniently(stored.record.body)["keys"]
+        wanted = set(written).intersection(codec.decode_leniently(stored.record.body)["keys"])
         if wanted:
             self._handled_revision = stored.mod_revision
         return wanted
