@@ -183,7 +183,7 @@ meter:
   confirmPrices: ""
   # Number of replicas. While none is running, the API requests covered by a Meter with the action `Deny` are refused, unless its `failurePolicy` is `Ignore`.
   replicas: 2
-  # Resource requests and limits of each replica. The defaults are enough for [100,000 pods](docs/reference/sizing.md).
+  # Resource requests and limits of each replica. The defaults are enough for [70,000 pods](docs/reference/sizing.md).
   resources:
     requests:
       cpu: 100m
