@@ -79,7 +79,7 @@ async def test_a_removal_carries_the_last_value_at_the_version_of_the_removal() 
     fed.revision(3, [put_event(B, 3), removal(A, 3, 1)])
     removed = (await watcher.next(1))[-1]
     assert removed.facts is None
-    assert removed.previous_facts == Facts(fields={"metadata.name": "x"})
+    assert removed.previous_facts == Facts(fields={"metadata.name": "x", "binding": ""})
     assert removed.record.object()["metadata"] == {"name": "x", "resourceVersion": "3001"}
 
 

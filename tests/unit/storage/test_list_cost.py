@@ -1,7 +1,7 @@
 """A paged list only examines the objects that it returns, and only reads the changed ones from etcd."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 
 import pytest
@@ -54,7 +54,7 @@ async def test_the_objects_of_others_are_neither_read_nor_examined(backend: Memo
         backend.counted_keys = 0
         first = await stack.reader.list(SHOOTS, options)
         await backend.commit(Transaction({}, [Delete(key) for key in KEYS[-10:]]))
-        await stack.reader.current_version()
+        assert await stack.reflector.wait_for_revision(backend.revision, 60)
 
         assert await all_keys(stack.reader, first, options) == MINE
         assert examined == {"mine"}
@@ -66,7 +66,7 @@ async def test_a_list_stays_cheap_if_updates_overflow_the_window(backend: Memory
         backend.counted_keys = 0
         first = await stack.reader.list(SHOOTS, OPTIONS)
         await backend.commit(storing(KEYS))
-        await stack.reader.current_version()
+        assert await stack.reflector.wait_for_revision(backend.revision, 60)
         assert stack.cache.floor(SHOOTS) > first.resource_version
 
         assert await all_keys(stack.reader, first) == MINE
@@ -78,7 +78,7 @@ async def test_a_list_is_complete_if_there_are_too_many_deletions_to_remember(ba
     async with running(backend, backend.commit, limits=CacheLimits(window_events=10)) as stack:
         first = await stack.reader.list(SHOOTS, OPTIONS)
         await backend.commit(Transaction({}, [Delete(key) for key in KEYS]))
-        await stack.reader.current_version()
+        assert await stack.reflector.wait_for_revision(backend.revision, 60)
         assert stack.cache.departures.floor > first.resource_version
 
         assert await all_keys(stack.reader, first) == MINE
@@ -101,9 +101,17 @@ async def test_a_replica_that_is_behind_waits_instead_of_reading_everything(
 ) -> None:
     monkeypatch.setattr(freshness, "SECONDS_PER_OBJECT", 1)  # as if there were many more objects
     timeouts = ReadTimeouts(catch_up_seconds=0, future_seconds=60)
+    may_catch_up = asyncio.Event()
+    events = backend.events
+
+    async def late_events(after_revision: int) -> AsyncIterator[object]:
+        await may_catch_up.wait()
+        async for batch in events(after_revision):
+            yield batch
+
+    monkeypatch.setattr(backend, "events", late_events)
     async with running(backend, backend.commit, timeouts=timeouts) as behind:
-        await idle()
-        backend.write(storing(MINE))  # Open watches only receive this with the next commit.
+        await backend.commit(storing(MINE))
         async with running(backend, backend.commit) as ahead:
             token = "" if is_first_page else (await ahead.reader.list(SHOOTS, OPTIONS)).continue_token
         assert behind.cache.revision < backend.revision
@@ -111,7 +119,7 @@ async def test_a_replica_that_is_behind_waits_instead_of_reading_everything(
 
         listing = asyncio.ensure_future(behind.reader.list(SHOOTS, replace(OPTIONS, continue_token=token)))
         await idle()
-        await backend.commit(storing(KEYS[1:2]))
+        may_catch_up.set()
 
         assert len((await listing).records) == OPTIONS.limit
         assert backend.counted_keys == 0

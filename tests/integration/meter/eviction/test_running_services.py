@@ -243,11 +243,11 @@ async def test_a_service_is_remembered_for_half_an_hour_even_if_the_meter_is_edi
     lasting = await shop.run(shop.pod("lasting"))
     scene.meter.cluster.watches_flow.clear()
     await scene.metered.delete_pod(during["metadata"]["name"], scene.team)
-    inventory = shop.inventory()
     await scene.change_meter(labels=["app"])
-    await until(lambda: shop.inventory() is not inventory)
+    await until(lambda: shop.inventory().labels == ["app"] and not shop.inventory().has_old_prices)
     scene.meter.cluster.watches_flow.set()
     await shop.until_cached(lasting)
+    await until(lambda: Key(scene.team, during["metadata"]["name"]) not in shop.inventory().objects.values)
 
     async def admitted() -> list[str]:
         return [name for name in ("before", "during", "lasting") if not await shop.refusal(shop.pod(name))]

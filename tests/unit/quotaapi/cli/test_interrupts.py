@@ -36,7 +36,9 @@ def test_the_plugin_ends_quietly_while_it_waits_for_the_server() -> None:
         silent.settimeout(60)
         server = f"--server=https://127.0.0.1:{silent.getsockname()[1]}"
         command = [sys.executable, "-c", PLUGIN, "--kubeconfig=/dev/null", "--token=t", server]
-        with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE) as plugin, silent.accept()[0]:
+        with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE) as plugin, silent.accept()[0] as connection:
+            connection.settimeout(60)
+            connection.recv(1)  # Until the handshake has begun, the plugin is still connecting.
             plugin.send_signal(signal.SIGINT)
             _, errors = plugin.communicate()
 

@@ -119,8 +119,13 @@ def test_a_request_that_would_spend_a_budget_in_a_minute_is_no_exceeded_quota() 
     assert (budget.requested, budget.budget) == (600 * NANOS, nano_hours_of("10"))
 
 
-@pytest.mark.parametrize(("cost", "amounts"), [("600", ("cost=600.00", "10.00 EUR")), ("2", ("12.00", "10.00 EUR"))])
-def test_a_refusal_by_a_budget_of_money_names_the_currency(cost: str, amounts: tuple[str, ...]) -> None:
+@pytest.mark.parametrize(
+    ("cost", "amounts", "in_message"),
+    [("600", ("cost=600.00", "10.00 EUR"), True), ("2", ("12.00", "10.00 EUR"), False)],
+)
+def test_a_refusal_by_a_budget_of_money_names_the_currency(
+    cost: str, amounts: tuple[str, ...], in_message: bool
+) -> None:
     quota = a_quota()
     quota["spec"]["budget"] = {"period": "Month", "metrics": {"cost": "10"}}
     simulator = with_quota(quota)
@@ -128,8 +133,11 @@ def test_a_refusal_by_a_budget_of_money_names_the_currency(cost: str, amounts: t
     simulator.put(a_claim("first", {"cost": "1"}))
     simulator.now += timedelta(hours=12)
 
-    with raises_status(403, *amounts) as refused:
+    with raises_status(403) as refused:
         simulator.put(a_claim("second", {"cost": cost}))
 
-    # The meter writes the sentence anew from the causes.
-    assert mentions(refusal_message(shortages(refused.value)), *amounts)
+    causes = shortages(refused.value)
+    assert mentions("; ".join(map(str, causes)), *amounts)
+    # The spending grows with time, so only the causes have it. The meter writes the sentence anew from them.
+    for message in (refused.value.message, refusal_message(causes)):
+        assert mentions(message, *amounts) == in_message
