@@ -91,10 +91,12 @@ async def cached_keys(installation: TimedInstallation) -> list[str]:
 async def remembering(probe: HeapProbe, server: ServerProcess) -> list[str]:
     """Returns the classes of the controllers and the watch cache whose objects still know a short-lived namespace.
 
-    Other parts of the server may know some of the last ones, in caches of a fixed size.
+    Other parts of the server may know some of the last ones, in caches of a fixed size. So may the watch cache's log
+    of departures, which has a fixed size too.
     """
     parts = ("quotaapi.controllers.", "quotaapi.kube.work_queue.", "storage.cache.")
-    return [holder for holder in await probe.holders(server, PREFIX) if holder.startswith(parts)]
+    holders = (holder for holder in await probe.holders(server, PREFIX) if holder.startswith(parts))
+    return [holder for holder in holders if not holder.startswith("storage.cache.departures.")]
 
 
 @pytest.mark.parametrize(
