@@ -195,6 +195,24 @@ async def test_a_pod_settles_at_the_node_price_from_the_latest_edit(replica: Rep
     await until(lambda: not any(replica.pods.changes.unsettled()))
 
 
+async def test_a_metric_that_is_waiting_to_be_billed_counts_toward_a_gap(replica: Replica) -> None:
+    pods = replica.pods
+    key = Key(replica.team, "old-0")
+    device = "requests.example.com/fpga"
+    found = pods.objects.values[key]
+    claim = pods.claims.values[key]
+    price = replace(found.price, running=found.price.usage | {device: NANOS}, dynamic=frozenset({device}))
+    pods.objects.values[key] = replace(found, price=price)
+    pods.claims.values[key] = replace(claim, state=replace(claim.state, running=found.price.usage))
+    pods.limits_changed()
+    assert key not in pods.changes.unconfirmed
+
+    pods.context.limited |= {device}
+    pods.limits_changed()
+
+    assert key in pods.changes.unconfirmed
+
+
 async def test_a_repricing_ends_under_churn(replica: Replica, monkeypatch: pytest.MonkeyPatch) -> None:
     forget = claim_sync.ClaimController._forget
 
