@@ -129,25 +129,28 @@ class ClaimInformer(Informer[Claim]):
         return await super()._read_remaining(pages)
 
     async def _refresh_unverified(self) -> None:
-        unverified = list(self._unverified)
-        for start in range(0, len(unverified), _READ_AT_ONCE):
-            reads = (self.refresh(namespace, key) for namespace, key in unverified[start : start + _READ_AT_ONCE])
-            for error in await asyncio.gather(*reads, return_exceptions=True):
-                if error is not None:
-                    raise error
+        stale = [(namespace, key) for namespace, key in self._unverified if self._may_be_stale(namespace, key)]
+        for start in range(0, len(stale), _READ_AT_ONCE):
+            await self._read_all(stale[start : start + _READ_AT_ONCE])
 
     async def _has_unchanged_claim(self) -> bool:
         """Reads the newest claims until one is unchanged, and reports whether there is one. Raises KubeError."""
         for start in range(0, len(self._newest), _READ_AT_ONCE):
             cached = self._newest[start : start + _READ_AT_ONCE]
-            reads = (self._read(claim.namespace, key) for key, claim in cached)
-            stored = await asyncio.gather(*reads, return_exceptions=True)
-            for (_, claim), outcome in zip(cached, stored, strict=True):
-                if isinstance(outcome, BaseException):
-                    raise outcome
-                if outcome == claim:
-                    return True
+            stored = await self._read_all((claim.namespace, key) for key, claim in cached)
+            if any(claim in stored for _, claim in cached):
+                return True
         return False
+
+    async def _read_all(self, wanted: Iterable[tuple[str, Key]]) -> list[Claim | None]:
+        """Reads claims concurrently. If a read fails, it waits for the others before it raises KubeError."""
+        reads = (self._read(namespace, key) for namespace, key in wanted)
+        claims = []
+        for outcome in await asyncio.gather(*reads, return_exceptions=True):
+            if isinstance(outcome, BaseException):
+                raise outcome
+            claims.append(outcome)
+        return claims
 
     def _verify(self) -> None:
         self._newest = []
