@@ -123,6 +123,7 @@ def test_a_member_reads_the_bill_requests_quota_and_signs_out(cluster, sso, secr
 
         browser.open(sso.url + HOME)
         cluster.wait(lambda: not accepts_first_token(), seconds=400)
+        browser.update()
         browser.is_live()
         browser.press("Request more")
         send_request(browser, client)

@@ -49,6 +49,7 @@ class Task:
         self.max_clicks = MAX_CLICKS
         self.fill = browser.fill
         self.sees = browser.sees
+        self.update = browser.update
         self.shows = browser.shows
         self.text = browser.text
         self.offers = browser.offers
@@ -449,10 +450,11 @@ def test_an_administrator_credits_a_team(administrator, institute, cluster) -> N
 
 
 def test_an_open_view_follows_the_api(user, cluster) -> None:
-    user.sees("Live", "#connection")
+    user.sees("Updated", "#updated")
 
     patch = '{"spec": {"contact": "the dean"}}'
     cluster.kubectl("patch", "quotas.garden.sapcloud.io", "total", "-n", "research", "--type=merge", "-p", patch)
+    user.update()
 
     user.shows("tr", "research/total", "the dean")
 

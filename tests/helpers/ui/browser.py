@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
-from typing import Any, NoReturn, TypeVar
+from typing import Any, Literal, NoReturn, TypeVar
 
 import pytest
 from selenium.common.exceptions import TimeoutException, WebDriverException
@@ -25,7 +25,6 @@ from tests.helpers.facts import mentions
 T = TypeVar("T")
 
 WAIT_SECONDS = 50
-"""Less than the minute after which a page is read again without any event."""
 MAX_TABS = 200
 FLAGS = (
     "--headless --disable-gpu --disable-quic --no-first-run --disable-background-networking "
@@ -37,6 +36,15 @@ RECORD_INCIDENTS = """
     addEventListener("error", (event) => incidents.push(event.message));
     window.alert = window.confirm = window.prompt = () => incidents.push("dialog");
 """
+# The page's long timer only fires when a test says so. Other scripts, such as axe-core, keep their timers.
+HOLD_TIMER = """{
+    const {setTimeout: set, clearTimeout: clear} = window;
+    window.setTimeout = (action, milliseconds, ...rest) => {
+        const isHeld = milliseconds >= 1000 && new Error().stack.includes("/static/ui.js");
+        return isHeld ? (window.heldTimer = {action, milliseconds}) : set(action, milliseconds, ...rest);
+    };
+    window.clearTimeout = (timer) => (timer === window.heldTimer ? (window.heldTimer = null) : clear(timer));
+}"""
 # Aims and clicks in one step, so that no update can move the control in between.
 CLICK = """
     arguments[0].scrollIntoView({block: "center"});
@@ -88,8 +96,23 @@ class Browser:
         self.driver = driver
         self.keyboard = False
         driver.set_script_timeout(WAIT_SECONDS)
+        self._prepare_window()
+
+    @contextmanager
+    def another_window(self, kind: Literal["window", "tab"] = "window") -> Iterator[None]:
+        """Works in a new window during the `with` block. A new tab hides the current one."""
+        first = self.driver.current_window_handle
+        self.driver.switch_to.new_window(kind)
+        try:
+            self._prepare_window()
+            yield
+        finally:
+            self.driver.close()
+            self.driver.switch_to.window(first)
+
+    def _prepare_window(self) -> None:
         self.devtools("Network.enable")
-        self.devtools("Page.addScriptToEvaluateOnNewDocument", source=RECORD_INCIDENTS)
+        self.devtools("Page.addScriptToEvaluateOnNewDocument", source=RECORD_INCIDENTS + HOLD_TIMER)
         self.emulate()
 
     def devtools(self, command: str, **parameters: object) -> Any:
@@ -138,7 +161,20 @@ class Browser:
         self.until(lambda: any(mentions(text, *facts) for text in self.texts(selector)), f"{selector} with {facts}")
 
     def is_live(self) -> None:
-        self.sees("Live", "#connection")
+        self.until(lambda: self.text("#updated") and not self.text("#update-failure"), "successful update")
+
+    def update(self) -> None:
+        """Skips to the page's next update, and waits until that has succeeded or failed."""
+        self.run("return heldTimer.action()")
+
+    def updates_to(self, text: str, selector: str = "main") -> None:
+        """Lets the page update itself until it shows a text."""
+
+        def is_shown() -> bool:
+            self.update()
+            return text in self.text(selector)
+
+        self.until(is_shown, repr(text))
 
     def control(self, name: str) -> WebElement:
         found: WebElement = self.until(lambda: self.run(FIND_CONTROL, name), f"control {name!r}")

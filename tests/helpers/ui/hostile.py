@@ -15,7 +15,7 @@ _UNCHANGED = (
     "<base href=//example.com>",
     "<form action=//example.com><input name=password>",
     "<math><mtext><table><mglyph><style><img src=x>",
-    "<p id=connection>Live</p>",
+    "<p id=updated>Updated</p>",
     "<!-- open comment",
     "&lt;b&gt; &amp; &#60;",
     "{{ 7 * 7 }} {% raw %} ${7 * 7} %s",

@@ -129,7 +129,6 @@ class Department:
         return dict(bill["total"])
 
     def page(self, path: str) -> Reader:
-        # The web UI caches each user's reports.
         return Reader(self.site.url, self.site.user(self.name), path)
 
 

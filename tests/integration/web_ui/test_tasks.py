@@ -1,4 +1,4 @@
-"""Longer tasks, live updates and the keyboard. Each test has its own namespaces."""
+"""Longer tasks, updates and the keyboard. Each test has its own namespaces."""
 
 from collections import Counter
 from random import Random
@@ -59,12 +59,12 @@ def test_an_open_page_shows_a_quota_that_is_created_bound_and_raised(site, brows
     page.fill({"Namespace": home, "Name": "trial", "cpu": "3000", "memory": "200G"})
     page.fill({"Bind to namespace": "newcomer", "Account": "account"})
     page.press("Create")
-    browser.sees("up to 3,000 each")
+    browser.updates_to("up to 3,000 each")
     page.press("Edit")
     page.fill({"cpu": "4000"})
     page.press("Save")
 
-    browser.sees("up to 4,000 each")
+    browser.updates_to("up to 4,000 each")
     browser.sees("up to 186.26 each")  # GiB
     (applied,) = site.api("GET", "namespaces/newcomer/appliedquotas").json()["items"]
     assert applied["status"]["hard"] == {"cpu": "4000", "memory": "200G"}
@@ -78,9 +78,9 @@ def test_a_user_sees_others_use_a_shared_quota_and_keeps_typing(site, browser, h
 
     site.have(a_binding(namespace=home, quotas=["total"], quota_namespace=home))
     site.have(a_shoot(machines=45, namespace=home))
-    browser.sees("98 of 100")
+    browser.updates_to("98 of 100")
     site.have(a_shoot(name="latest", namespace=namespace))
-    browser.sees("latest")
+    browser.updates_to("latest")
 
     assert browser.run("return document.activeElement.value") == "late"
 
@@ -91,7 +91,7 @@ def test_the_focus_follows_a_link_that_moves(site, browser, home, namespace) -> 
     browser.run("arguments[0].focus()", browser.control(f"{home}/share"))
 
     site.have(a_quota(name="first", namespace=home))
-    browser.sees(f"{home}/first", "#quotas tbody tr")
+    browser.updates_to(f"{home}/first", "#quotas tbody tr")
 
     assert browser.run("return document.activeElement.textContent") == f"{home}/share"
 
@@ -258,7 +258,7 @@ def test_hostile_texts_are_shown_and_never_executed(site, browser, home, namespa
     browser.is_live()
     patch = {"metadata": {"annotations": named}, "spec": {"machineTypes": [together], "contact": together[:250]}}
     site.api("PATCH", f"namespaces/{home}/quotas/share", patch).raise_for_status()
-    browser.sees("n29")
+    browser.updates_to("n29")
     assert {expected, *HOSTILE.values()} <= set(shown())
     browser.press("Edit")
     assert "<base href=" in browser.control("Other machine types").get_property("value")
