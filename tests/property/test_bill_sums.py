@@ -188,3 +188,21 @@ def test_an_export_by_quota_adds_up_to_the_total(history: Dates) -> None:
 
     costs = (Fraction(line[titles.index("exclusive cost")]) for line in lines)
     assert sum(costs) == Fraction(bill["total"].get("roundedCost", 0))
+
+
+@given(st.integers(0, 3 * CENT), st.lists(st.tuples(st.lists(signed, min_size=1, max_size=3), st.booleans())))
+def test_corrections_of_any_period_add_up_and_move_no_row_by_a_cent(
+    spent: int, corrections: list[tuple[list[int], bool]]
+) -> None:
+    sums = BillSums(replace(WHOLE, group_by="label:team"))
+    sums.add(WHOLE.first, {"a": Day(WHOLE.first, {"cost": NanoHours(spent)}, Owners(()))})
+    for number, (costs, is_earlier) in enumerate(corrections):
+        shares = [{"a": AccountEntry({"cost": NanoHours(cost)}, Owners((), {"team": str(cost)}))} for cost in costs]
+        details = {"name": str(number), "date": "2000-01" if is_earlier else str(WHOLE.first)}
+        sums.add_corrections(WHOLE.first, [BookedCorrection(shares, details)])
+
+    lines = sums.lines()
+
+    assert all(abs(line.rounded_cost - int(line.cost)) < CENT for line in lines)
+    assert sum(line.rounded_cost for line in lines) == Fraction(sums.total()["roundedCost"]) * NANOS
+    assert sum(line.rounded_cost for line in lines if not line.is_earlier) == sums.rounded_period_cost()

@@ -163,7 +163,7 @@ def check_bill(lab: Department, capsys: pytest.CaptureFixture[str]) -> None:
     command = ("report", f"--quota={lab.quota}", f"--month={lab.year}-12")
     expected = [Decimal(total["roundedCost"]), Decimal(total["costChange"])]
 
-    assert number_in(lab.page("/").texts("#spent strong")[0]) == in_cents(total.get("periodCost", expected[0]))
+    assert number_in(lab.page("/").texts("#spent strong")[0]) == Decimal(total.get("roundedPeriodCost", expected[0]))
     page = lab.page(f"{address}&by=namespace")
     assert [number_in(page.rows()[-1][title]) for title in ("Cost", "Change")] == expected
     assert (wrong_totals(page.page), page.select(".remainder")) == ([], [])

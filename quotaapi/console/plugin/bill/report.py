@@ -280,7 +280,8 @@ def _rounded(bill: Bill, metric: str) -> list[int]:
     amounts = [row.shown(metric) for row in bill.rows]
     if bill.group_by == BY_QUOTA:
         return [unit.rounded(nanos) for nanos in amounts]
-    return [*rounded_parts(amounts, unit.nanos // 100), unit.rounded(bill.total.shown(metric))]
+    rounded = rounded_parts(amounts, unit.nanos // 100, preferred=bill.corrections_as_entered(metric))
+    return [*rounded, unit.rounded(bill.total.shown(metric))]
 
 
 def _correction_text(row: BillRow) -> str:

@@ -220,18 +220,19 @@ def summed_column(
     total: int | None,
     *,
     over_time: bool = False,
+    preferred: Mapping[int, int] | None = None,
 ) -> TableColumn[T]:
     """Returns a column of rounded amounts. The rounding ensures that they still add up to `total`.
 
     All amounts are in nanos. The total may also cover rows that weren't read. Pass None as the `total` if the
     rows overlap, because their sum would make no sense. Set `over_time` if the amounts are spending rather
-    than current usage. They are then always shown with two decimals.
+    than current usage. They are then always shown with two decimals. For `preferred`, see `rounded_parts`.
     """
     exact = [amount(row) for row in rows]
     if total is None:
         rounded = [unit.rounded(nanos) for nanos in exact]
     else:
-        rounded = rounded_parts([*exact, total - sum(exact)], unit.nanos // 100)
+        rounded = rounded_parts([*exact, total - sum(exact)], unit.nanos // 100, preferred=preferred)
     # Rows may not be hashable, so they are keyed by id(). Storing the row too keeps that id from being
     # reused.
     amounts = {id(row): (row, exact[index], rounded[index]) for index, row in enumerate(rows)}

@@ -11,7 +11,7 @@ from apis.meta.types.units import to_nano_hours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.query import BillQuery
-from quotaapi.quotaserver.reports.bill.rows import texts
+from quotaapi.quotaserver.reports.bill.rows import preferred_costs, texts
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.sources import ReportSources
 
@@ -28,7 +28,11 @@ async def later_corrections(sources: ReportSources, query: BillQuery) -> list[Ob
             first, last = correction.days
             if first <= query.last and query.first <= last:
                 sums.add_corrections(when, [correction])
-    return [line.fields() for line in sums.lines() if line.number]
+    lines = [line for line in sums.lines() if line.number]
+    # These rows have no total to add up to.
+    for index, cost in preferred_costs(lines).items():
+        lines[index].rounded_cost = cost
+    return [line.fields() for line in lines]
 
 
 async def budget_days(

@@ -11,6 +11,8 @@ from apis.meta.encoding.codec import Decoded, decode_json
 from apis.meta.errors import StatusError
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
+from quotaapi.console.exports.bill_export import exported
+from quotaapi.console.model.bill_values import parse_bill
 from quotaapi.quotaserver.ledger_indexes import LEDGERS_BY_QUOTA
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import World, a_world, costs
@@ -420,3 +422,48 @@ async def test_today_still_moves_if_no_correction_has_relied_on_its_owners(world
     await world.relabel("shop", team="b")
 
     assert (await costs_of_teams(world))[1] == "7"
+
+
+def rounded_corrections(rows: list[Object]) -> list[str]:
+    return [row["roundedCost"] for row in rows if "correction" in row]
+
+
+def rounded_sum(rows: list[Object]) -> Decimal:
+    return sum((Decimal(row.get("roundedCost", 0)) for row in rows), Decimal(0))
+
+
+@pytest.mark.parametrize("spent", ["153.9755", "153.9745"])
+@pytest.mark.parametrize("days_later", [0, 4], ids=["in the same month", "in the next month"])
+async def test_a_full_refund_is_shown_as_it_was_entered(world: World, spent: str, days_later: int) -> None:
+    await spend(world, "shop", spent, "a")
+    world.wait(days=days_later)
+    await spend(world, "web", "10.006", "a")
+    await spend(world, "lab", "20.004", "b")
+    await spend(world, "ci", "30.004", "c")
+
+    await create(world, "refund", terms("-153.98"))
+
+    month = FEBRUARY if days_later else JANUARY
+    for query in ("groupBy=label:team", "groupBy=namespace", "groupBy=item", "interval=day"):
+        bill = await world.bill(f"{month}&{query}")
+        assert rounded_corrections(bill["rows"]) == ["-153.98"], query
+        assert rounded_sum(bill["rows"]) == Decimal(bill["total"]["roundedCost"])
+        assert parse_bill(bill).earlier_corrections == (-153_980_000_000 if days_later else 0)
+    by_quota = await world.bill(f"{month}&groupBy=quota")
+    assert rounded_corrections(by_quota["rows"]) == ["-153.98"]
+    assert any("-153.98" in line for line in exported(parse_bill(by_quota)))
+    if days_later:
+        assert rounded_corrections((await world.bill(JANUARY))["laterCorrections"]) == ["-153.98"]
+    else:
+        assert rounded_sum([row for row in (await world.bill())["rows"] if row["name"] == "shop"]) == 0
+
+
+async def test_a_refund_gives_up_a_cent_if_no_other_row_can_take_it(world: World) -> None:
+    await spend(world, "shop", "153.972", "a")
+    world.wait(days=4)
+    await spend(world, "web", "200", "a")
+
+    await create(world, "refund", terms("-153.98"))
+
+    bill = await world.bill(FEBRUARY)
+    assert (rounded_corrections(bill["rows"]), bill["total"]["roundedCost"]) == (["-153.97"], "46.03")
