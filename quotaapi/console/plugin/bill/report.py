@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Final
 
 from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
-from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, counts_as
-from apis.garden.v1beta1.common.metric_nouns import metric_noun
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.metric_nouns import main_metrics_in, metric_noun
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_QUOTA
 from apis.meta.abridging import some_of
 from quotaapi.console.client.calls import ConsoleError, if_allowed
@@ -25,7 +25,6 @@ from quotaapi.console.readers.bills import BillQuery, later_pages, read_bill, re
 from quotaapi.console.text.display import time_words
 from quotaapi.kube.errors import Forbidden
 
-_MAIN_METRICS: Final = (COST, "gpu", *OTHER_ACCELERATORS, "cpu", "memory")
 _CHANGE: Final = "Change"
 
 
@@ -262,13 +261,9 @@ def _metrics(bill: Bill, every_metric: bool) -> list[str]:
 
     The order is cost, GPUs, CPUs and memory, followed by other metrics that have a limit or a budget.
     """
-
-    def rank(metric: str) -> int:
-        places = (place for place, main in enumerate(_MAIN_METRICS) if counts_as(metric, main))
-        return next(places, len(_MAIN_METRICS))
-
-    main = [metric for metric in bill.units if rank(metric) < len(_MAIN_METRICS) or metric in bill.restricted]
-    return sorted(bill.units if every_metric or not main else main, key=rank)
+    main = main_metrics_in(bill.units)
+    others = [metric for metric in bill.units if metric not in main]
+    return [*main, *(metric for metric in others if every_metric or metric in bill.restricted)] or others
 
 
 def _rounded(bill: Bill, metric: str) -> list[int]:
@@ -298,11 +293,7 @@ def metric_heading(metric: str, unit: PlainUnit, among: Sequence[str] = ()) -> s
     """
     if unit.is_money:
         return f"{metric} {unit.currency}".strip()
-    # Shoot machines and pod requests would otherwise get the same heading.
-    if metric in _MAIN_METRICS and any(other != metric and counts_as(other, metric) for other in among):
-        return f"machine {metric_noun(metric, before=unit.name_over_time)}"
-    others = [other for other in among if other not in _MAIN_METRICS]
-    return metric_noun(metric, others, before=unit.name_over_time)
+    return metric_noun(metric, among, before=unit.name_over_time)
 
 
 def amount_text(nanos: int, unit: PlainUnit) -> str:

@@ -1,8 +1,9 @@
 """Ranks quotas by how much of their limit they leave unused, for `kubectl quota report --unused`."""
 
 from collections.abc import Sequence
+from typing import Final
 
-from apis.garden.v1beta1.common.metric_names import counts_as
+from apis.garden.v1beta1.common.metric_names import MACHINE_METRICS, counts_as
 from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.model.bill_values import Bill
@@ -12,29 +13,42 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.unused_quota import read_unused
 from quotaapi.console.text.names import metric_named
 
+_OF_MACHINES: Final = "machine-"
+"""The prefix that chooses the machines of Shoots, as in `machine-cpu`. A plain `cpu` prefers the requests of pods."""
+
 
 async def unused_rows(session: Session, bills: Sequence[Bill], word: str) -> list[Row]:
     """Returns a row for each quota that limits the metric `word`. Raises ConsoleError if there is none."""
-    wanted = metric_named(word)
-    parts = [await read_unused(session, bill, wanted) for bill in bills]
+    wanted = metric_named(word.removeprefix(_OF_MACHINES))
+    only_machines = word.startswith(_OF_MACHINES)
+    parts = [await read_unused(session, bill, wanted, pods_first=not only_machines) for bill in bills]
     found = [part for part in parts if part and part.quotas and counts_as(part.metric, wanted)]
+    if only_machines:
+        found = [part for part in found if part.metric == wanted]
     if not found:
         raise ConsoleError(
-            f"No quota that limits {word} was found for this period. "
+            f"No quota with a limit above zero for {word} was found for this period. "
             "A new quota appears on the day after its creation. "
             "Choose all quotas with -A, or one and its children with --quota NAMESPACE/NAME."
         )
-    metric = found[0].metric
-    unit = found[0].unit
-    if others := [name for name in found[0].metrics if name != metric and counts_as(name, wanted)]:
-        note(f"This shows {metric}. There are also limits for {', '.join(others)}.")
+    first = min(found, key=lambda part: part.metric in MACHINE_METRICS)
+    metric = first.metric
+    unit = first.unit
+    similar = sorted({name for part in found for name in part.metrics if counts_as(name, wanted)})
+    if others := [_argument(name) for name in similar if name != metric]:
+        note(f"This shows {_argument(metric)}. There are also limits for {', '.join(others)}.")
     quotas = {name: use for part in found if part.metric == metric for name, use in part.quotas.items()}
     return [
         {
             "Quota": name,
-            f"Average {metric_noun(metric)} {unit.name}".rstrip(): amount_text(use.average, unit),
+            f"Average {metric_noun(metric, similar)} {unit.name}".rstrip(): amount_text(use.average, unit),
             "Limit": amount_text(use.limit, unit),
             "Unused": amount_text(use.unused, unit),
         }
         for name, use in sorted(quotas.items(), key=lambda item: -item[1].unused)
     ]
+
+
+def _argument(metric: str) -> str:
+    """Returns the value of `--unused` that chooses exactly this metric."""
+    return _OF_MACHINES + metric if metric in MACHINE_METRICS else metric

@@ -6,7 +6,7 @@ from decimal import Decimal
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import COST
-from apis.garden.v1beta1.common.metric_nouns import metric_title
+from apis.garden.v1beta1.common.metric_nouns import is_beside_pods, metric_title
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA, BY_WORKLOAD
 from quotaapi.console.model.bill_values import Bill, BillRow, Correction
 from quotaapi.console.model.line_items import LineItem, quantity_decimals
@@ -136,7 +136,9 @@ def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn
     column = summed_column(
         metric, title, unit, bill.rows, lambda row: row.shown(metric), total, over_time=True, preferred=entered
     )
-    return replace(column, unit="") if is_count else column
+    return replace(
+        column, unit="" if is_count else column.unit, style="machine" if is_beside_pods(metric, among) else ""
+    )
 
 
 def _change_column(bill: Bill) -> TableColumn[BillRow]:

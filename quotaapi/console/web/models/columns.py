@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, canonical_metric, counts_as, measured
-from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
+from apis.garden.v1beta1.common.metric_nouns import main_metrics_in, metric_noun, metric_title
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.model.charged import CLUSTER, ChargedObject
 from quotaapi.console.readers.object_reader import ChargedObjects
@@ -23,7 +23,7 @@ NO_QUOTA: Final = "(no quota)"
 _PENDING: Final = "pending:"
 _MAX_SHOWN_AMOUNTS: Final = 4
 _MAX_SHOWN_PENDING: Final = 2
-_MAX_USUAL_METRICS: Final = 7
+_MAX_USUAL_METRICS: Final = 8
 _MAX_EXPORTED_METRICS: Final = 64
 _COUNTS: Final = ("shoots", "quotaclaims", "pods", "services", "persistentvolumeclaims")
 
@@ -182,12 +182,14 @@ def pending_columns(
 
 
 def main_metrics(metrics: Collection[str], restricted: Collection[str]) -> list[str]:
-    """Chooses the metrics that get a column in a table, in the same order as `amount_columns`.
+    """Chooses the metrics that get a column in a bill, most important first.
 
     The standard resources, such as CPUs and memory, always get a column. If that leaves space, it is filled
     with metrics from `restricted`. These are the metrics that have a limit or a budget.
     """
-    usual = [metric for measure in _MEASURES for metric in metrics if measure.covers(metric)]
+    usual = main_metrics_in(metrics)
+    if "requests.storage" in metrics:
+        usual.append("requests.storage")
     others = [metric for metric in metrics if metric in restricted and metric not in usual]
     wanted = [*usual, *others] or list(metrics)
     return wanted[: max(_MAX_SHOWN_AMOUNTS, min(len(usual), _MAX_USUAL_METRICS))]

@@ -25,8 +25,8 @@ def ledger_columns(
     The Share column shows each row's percentage of the total for the metric `measure`.
     """
     running = [
-        _count("shoots", "Clusters", rows, total, lambda row: row.running.get("shoots", 0)),
         _count("pods", "Pods", rows, total, lambda row: row.running.get("pods", 0)),
+        _count("shoots", "Clusters", rows, total, lambda row: row.running.get("shoots", 0)),
     ]
     running = [column for column in running if any(column.cell(row).text for row in rows)]
     pending = _count("pending:pods", "Pending pods", rows, total, lambda row: row.pending.get("pods", 0))

@@ -12,22 +12,19 @@ up their claims.
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import Final
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.usage import Usage, add, decode
 from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import resource_prefix
-from apis.garden.v1beta1.common.metric_names import counts_as
+from apis.garden.v1beta1.common.metric_names import is_hardware_request
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, shoot_owner
 from apis.garden.v1beta1.register import QUOTA_CLAIM, SHOOT
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
 from storage.interface import Reader
-
-MACHINE_METRICS: Final = ("cpu", "memory", "gpu")
 
 
 async def requests_inside_shoots(reader: Reader, views: ViewCache, charges: Mapping[str, Usage]) -> dict[str, Usage]:
@@ -67,12 +64,7 @@ def hardware_requests(names: Iterable[str]) -> Collection[str]:
 
     `names` are the metric names in a stored charge.
     """
-    return [
-        name
-        for name in names
-        if (metric := name.lstrip("+-")) not in MACHINE_METRICS
-        and any(counts_as(metric, measure) for measure in MACHINE_METRICS)
-    ]
+    return [name for name in names if is_hardware_request(name.lstrip("+-"))]
 
 
 async def _accounts_of(reader: Reader, views: ViewCache, shoot: Object) -> set[str]:

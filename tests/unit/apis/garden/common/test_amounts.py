@@ -243,5 +243,7 @@ def test_two_metrics_with_one_word_stay_apart() -> None:
     metrics = ["cpus", "requests.cpu", "limits.cpu", "gpu", "gpus"]
 
     assert [metric_title(metric, metrics) for metric in metrics] == [
-        *("CPUs (cpu)", "CPUs (requests.cpu)", "CPU limits", "GPUs", "GPUs")
+        *("Machine CPUs", "CPUs", "CPU limits", "Machine GPUs", "Machine GPUs")
     ]
+    assert metric_title("gpu", ["gpus", "cpu"]) == "GPUs"
+    assert metric_title("requests.amd.com/gpu", ["requests.nvidia.com/gpu"]) == "GPUs (requests.amd.com/gpu)"
