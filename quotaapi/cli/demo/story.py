@@ -60,7 +60,8 @@ def story(now: datetime) -> list[StoryRequest]:
 def namespaces() -> list[Object]:
     """Returns the demo's Namespace objects, from which the stand-alone server learns their labels."""
     labels: dict[str, dict[str, str]] = {"finance": {}, trial.SPONSOR: {}}
-    labels |= dict.fromkeys(trial.PROJECTS, {"cost-center": DEPARTMENTS["sales"].cost_center} | _METERED)
+    of_sales = {"department": "sales", "cost-center": DEPARTMENTS["sales"].cost_center}
+    labels |= dict.fromkeys(trial.PROJECTS, of_sales | _METERED)
     for team in company.TEAMS:
         department = DEPARTMENTS[team.department]
         if team.cpus:
