@@ -61,11 +61,11 @@ class DividedLimit:
         return self.used * 100 // self.limit.nanos if self.limit.nanos else 100
 
     def text(self, nanos: int) -> str:
-        """Formats one of the amounts in the unit of the limit."""
+        """Formats one of the amounts in a unit that suits the limit and its usage."""
         declared = self.per_namespace or self.limit
         if self.period:
             return PlainUnit.of(self.metric, in_bytes=declared.format == "BinarySI").text(nanos)
-        return in_one_unit(self.metric, declared, nanos)[1]
+        return in_one_unit(self.metric, declared, nanos, self.used or 0)[1]
 
 
 @dataclass(frozen=True, slots=True)

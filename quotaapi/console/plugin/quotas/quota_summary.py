@@ -140,14 +140,15 @@ def _print_gauges(view: View, summary: QuotaSummary) -> None:
 
     fullness = summary.fullness
     gauges.print_title(view, fullness.name, _subtitle(summary))
+    limits = [gauges.limit_gauge(limit, remark(limit)) for limit in fullness.limits]
     if fullness.measured:
-        gauges.print_gauges(view, [gauges.limit_gauge(limit, remark(limit)) for limit in fullness.limits])
+        gauges.print_gauges(view, limits)
     else:
         amounts = (f"{metric_word(limit.name)}: {limit.hard}{limit.unit}" for limit in fullness.limits)
         view.line(f"  Limits: {', '.join(amounts) or 'none'}", hanging=4)
     if budgets := fullness.budgets:
         view.line(gauges.budget_heading(budgets[0].quota), style="dim")
-        gauges.print_gauges(view, [gauges.budget_gauge(budget, remark(budget)) for budget in budgets])
+        gauges.print_gauges(view, [gauges.budget_gauge(budget, remark(budget)) for budget in budgets], among=limits)
     elif declared := summary.quota["spec"].get("budget"):
         view.line(f"  {terms_words({'budget': declared}, summary.currency)}", hanging=4)
 

@@ -136,6 +136,7 @@ def _print_quotas(view: View, answer: Headroom, budgeted: set[QuotaRef]) -> None
     in `budgeted`, and each quota is added to that set.
     """
     everything = [_gauge(answer, limit) for limit in answer.limits]
+    with_budgets = [*everything, *map(gauges.budget_gauge, applied_budgets(answer.quotas))]
     for quota in answer.quotas:
         limits = [_gauge(answer, limit) for limit in answer.limits if limit.quota is quota]
         budgets = [] if quota_of(quota) in budgeted else applied_budgets([quota])
@@ -145,7 +146,7 @@ def _print_quotas(view: View, answer: Headroom, budgeted: set[QuotaRef]) -> None
         gauges.print_gauges(view, limits, among=everything)
         if budgets:
             view.line(gauges.budget_heading(quota), style="dim")
-            gauges.print_gauges(view, list(map(gauges.budget_gauge, budgets)))
+            gauges.print_gauges(view, list(map(gauges.budget_gauge, budgets)), among=with_budgets)
 
 
 def _gauge(answer: Headroom, limit: AppliedLimit) -> Gauge:
