@@ -26,6 +26,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.client.error_messages import faults
+from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.model.grant_effects import more_text
 from quotaapi.console.model.limits import (
     applied_budgets,
@@ -186,4 +187,4 @@ _TEMPLATES.filters.update(
     enforcement=enforcement,
 )
 _TEMPLATES.tests.update(metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable)
-_TEMPLATES.globals.update(MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))
+_TEMPLATES.globals.update(CLUSTER=CLUSTER, MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))

@@ -35,7 +35,7 @@ def item_columns(bill: Bill) -> Columns:
     quantity = of_item(lambda item: Cell(f"{item.quantity:,.{decimals}f}", item.quantity))
     price = of_item(lambda item: Cell(item.price_text, item.unit_price))
     return [
-        TableColumn("name", "Item", name),
+        TableColumn("name", "Item", name, style="explained"),
         TableColumn("cluster", "Cluster", cluster),
         TableColumn("quantity", "Quantity", quantity, "number"),
         TableColumn("unit", "Unit", of_item(lambda item: Cell(item.unit))),
@@ -61,7 +61,7 @@ def group_columns(bill: Bill, metrics: Sequence[str], name_cell: Callable[[str],
 
     amounts = _amount_columns(bill, metrics)
     shares = share_column(amounts[0], bill.rows) if amounts else []
-    return [TableColumn("name", label_title(bill.group_noun), name), *shares, *amounts]
+    return [TableColumn("name", label_title(bill.group_noun), name, style="explained"), *shares, *amounts]
 
 
 def unused_columns(unused: UnusedQuota) -> Columns:
@@ -97,11 +97,13 @@ def day_columns(bill: Bill, metrics: Sequence[str], address: str) -> Columns:
         link = workloads_link(address, DayRange(day, day)) if COST in row.spent else ""
         return Cell(f"{text}, so far" if day == bill.today else text, order, link)
 
-    return [TableColumn("day", "Day", name), *_amount_columns(bill, metrics)]
+    return [TableColumn("day", "Day", name, style="explained"), *_amount_columns(bill, metrics)]
 
 
 def group_name(bill: Bill, row: BillRow) -> str:
     """Returns the name of a row's group as plain text, for example for the legend of a chart."""
+    if row.correction and not bill.groups_namespaces:
+        return "Corrections"
     if not row.name:
         return f"(no {bill.group_noun})" if bill.groups_namespaces else "(other)"
     if bill.group_by == BY_WORKLOAD and bill.namespace:
