@@ -34,14 +34,18 @@ async def lacks_team_role(client: KubeClient, method: str, path: str) -> bool:
     if plural not in EDITED_BY_TEAMS:
         return False
     # Admission refuses a write with the same status and details as authorization, so only a review can tell.
-    attributes = {"verb": _VERBS[method], "group": GROUP, "resource": plural, "namespace": namespace, "name": name}
+    return await is_allowed(client, verb=_VERBS[method], resource=plural, namespace=namespace, name=name) is False
+
+
+async def is_allowed(client: KubeClient, **attributes: str) -> bool | None:
+    """Reports whether the user has a permission in the quota API, or returns None if the access review fails."""
     review = {
         "apiVersion": "authorization.k8s.io/v1",
         "kind": "SelfSubjectAccessReview",
-        "spec": {"resourceAttributes": attributes},
+        "spec": {"resourceAttributes": {"group": GROUP, **attributes}},
     }
     try:
         response = await client.request("POST", "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", review)
     except KubeError:
-        return False
-    return at(response.body, "status", "allowed") is False
+        return None
+    return at(response.body, "status", "allowed") is True

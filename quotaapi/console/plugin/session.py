@@ -11,6 +11,7 @@ from apis.meta.clock import Clock, utc_now
 from apis.meta.values import Object
 from quotaapi.console.client.calls import call, if_readable, path_of
 from quotaapi.console.client.reads import Listing, ListRead, Read
+from quotaapi.console.client.team_roles import is_allowed
 from quotaapi.console.plugin.output.view import note
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
 from quotaapi.kube.errors import NotFound
@@ -99,6 +100,10 @@ class Session:
     async def patch(self, plural: str, name: str, patch: Object) -> Object:
         path = path_of(plural, self.namespace, name)
         return await self.request("PATCH", path, patch, content_type=MERGE_PATCH)
+
+    async def may_list_all(self, plural: str) -> bool:
+        """Reports whether the user is known to have permission to list a resource in all namespaces."""
+        return bool(await is_allowed(self.client, verb="list", resource=plural))
 
     def within(self, namespace: str) -> "Session":
         """Returns a session for another namespace, over the same connection."""

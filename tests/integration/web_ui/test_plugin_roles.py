@@ -153,7 +153,8 @@ def test_whoever_finds_nothing_is_told_where_to_look(quota: Run, team: str) -> N
     for user, expected in ((f"view@{team}", 1), (ADMIN, 0)):
         code, text = quota(user, "-n elsewhere")
 
-        assert (code, mentions(text, "-n NAMESPACE", "-A")) == (expected, True)
+        assert (code, mentions(text, "-n NAMESPACE")) == (expected, True)
+        assert mentions(text, "-A") == (user == ADMIN)
 
 
 def test_a_user_extends_a_cluster_up_to_its_lifetime(site, quota: Run, team: str) -> None:

@@ -17,7 +17,7 @@ from quotaapi.console.model.bill_values import Bill, BillRow
 from quotaapi.console.model.line_items import quantity_decimals
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.output.view import Row, View, note
-from quotaapi.console.plugin.quotas.overview import access_advice, no_access, place
+from quotaapi.console.plugin.quotas.overview import access_advice, elsewhere, no_access, place
 from quotaapi.console.plugin.scope import Choice, chosen_bills, namespace_filter
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.ranking import TOTAL
@@ -52,7 +52,7 @@ async def read_report(session: Session, query: BillQuery, period: DayRange, only
         if bill.quota and bill.namespace != namespace_filter(session, only):
             note(f"Warning: you may read only the spending of {bill.namespace} under {bill.quota}.")
     bills = [bill for bill in bills if bill.rows] or bills[:1]
-    _print_notes(bills, period)
+    await _print_notes(session, bills, period)
     return bills
 
 
@@ -69,7 +69,7 @@ async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
     return await read_quota_bills(session, query, divisible=False) or ([own] if own else [])
 
 
-def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
+async def _print_notes(session: Session, bills: Sequence[Bill], period: DayRange) -> None:
     first = bills[0]
     now = first.body["observedTime"]
     if period.first > first.today:
@@ -85,23 +85,22 @@ def _print_notes(bills: Sequence[Bill], period: DayRange) -> None:
             "so it needs prices. To see what ran without a price, use --by namespace."
         )
     elif not first.rows:
-        note(f"Nothing was spent {when} by {first.coverage}.{_empty_bill_hint(first)}")
+        note(f"Nothing was spent {when} by {first.coverage}.{await _empty_bill_hint(session, first)}")
     elif period.last >= first.today:
         note(f"{period.name} has not ended yet. This is the spending until {time_words(first.as_of)}.")
 
 
-def _empty_bill_hint(bill: Bill) -> str:
+async def _empty_bill_hint(session: Session, bill: Bill) -> str:
     """Returns a hint about what to try next when a bill is empty.
 
     A misspelled name results in an empty bill rather than an error. The server can't reject names that don't
     exist, because the bill also covers deleted namespaces and quotas.
     """
-    if bill.quota and not bill.namespace:
-        return (
-            " If the quota is new or was renamed, earlier days are under other names. To list them, use -A --by quota."
-        )
     if bill.namespace:
-        return " Choose another namespace with -n NAMESPACE, or all with -A."
+        return f" {await elsewhere(session, 'bills')}"
+    if bill.quota:
+        advice = " To list them, use -A --by quota." if await session.may_list_all("bills") else ""
+        return f" If the quota is new or was renamed, earlier days are under other names.{advice}"
     return ""
 
 
@@ -115,7 +114,7 @@ def only_bill(bills: Sequence[Bill]) -> Bill:
         names = some_of([bill.quota for bill in bills], 5)
         raise ConsoleError(
             f"A file can contain only one bill, but the quotas {names} each have their own. "
-            "Choose one with --quota NAMESPACE/NAME. If you may read the whole bill, you can also use -A."
+            "Choose one with --quota NAMESPACE/NAME."
         )
     if bills[0].quota:
         # A file has no heading to show its scope, and -A falls back to one quota for users who may not read

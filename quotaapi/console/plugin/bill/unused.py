@@ -26,10 +26,11 @@ async def unused_rows(session: Session, bills: Sequence[Bill], word: str) -> lis
     if only_machines:
         found = [part for part in found if part.metric == wanted]
     if not found:
+        or_all = ", or all quotas with -A" if await session.may_list_all("bills") else ""
         raise ConsoleError(
             f"No quota with a limit above zero for {word} was found for this period. "
             "A new quota appears on the day after its creation. "
-            "Choose all quotas with -A, or one and its children with --quota NAMESPACE/NAME."
+            f"Choose a quota and its children with --quota NAMESPACE/NAME{or_all}."
         )
     first = min(found, key=lambda part: part.metric in MACHINE_METRICS)
     metric = first.metric

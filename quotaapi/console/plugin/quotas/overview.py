@@ -32,6 +32,8 @@ from quotaapi.console.text.names import full_name, quota_name_of
 _NAMED_QUOTAS: Final = 3
 """The maximum number of quotas to name in a warning. Any others are only counted."""
 
+_CHOOSE_NAMESPACE: Final = "Choose a namespace with -n NAMESPACE."
+
 
 async def show(session: Session, view: View, only: Choice) -> None:
     """Prints the remaining quota of the session's namespace. Raises KubeError.
@@ -74,17 +76,17 @@ async def show(session: Session, view: View, only: Choice) -> None:
     await print_evictions(session, view, everything)
     if everything and not only:
         await mention_recent(session, view)
-    _explain_empty_output(session, only, everything)
+    await _explain_empty_output(session, only, everything)
 
 
-def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[RawAnyQuota]) -> None:
+async def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[RawAnyQuota]) -> None:
     if quotas:
         if not any(limited_metrics(quota["spec"]) for quota in quotas):
             note("These quotas have no limits or budgets. To see the usage, run `kubectl quota top`.")
     elif only:
         note(f"No quota in {place(session)} has the labels {only}.")
     elif session.namespace:
-        note(f"No quota applies in {place(session)}. {elsewhere(session)}")
+        note(f"No quota applies in {place(session)}. {await elsewhere(session, 'quotas')}")
     else:
         note("There are no quotas in any namespace.")
 
@@ -94,26 +96,26 @@ def place(session: Session) -> str:
     return f"the namespace {session.namespace}" if session.namespace else "all namespaces"
 
 
-def elsewhere(session: Session) -> str:
-    """Returns a hint about choosing another namespace. It is shown when a command finds nothing."""
-    if session.namespace:
+async def elsewhere(session: Session, plural: str) -> str:
+    """Returns a hint for a command that has found nothing. It offers `-A` if the user may list all of `plural`."""
+    if session.namespace and await session.may_list_all(plural):
         return "Choose another namespace with -n NAMESPACE, or all with -A."
-    return "Choose a namespace with -n NAMESPACE."
+    return _CHOOSE_NAMESPACE
 
 
 def no_access(what: str, session: Session, only: Choice = None) -> ConsoleError:
     """Returns the error for a user who may not read `what`, such as "quotas", in the session's namespace."""
     if only:
         what += f" of {choice_words(only)}"
-    advice = elsewhere(session) if only else access_advice(session)
+    advice = _CHOOSE_NAMESPACE if only else access_advice(session)
     return ConsoleError(f"You don't have access to {what} in {place(session)}. {advice}")
 
 
 def access_advice(session: Session) -> str:
     """Returns the next step for a user who has no access to the session's namespace."""
     if session.namespace:
-        return f"{TEAM_ROLES} Otherwise, choose another one with -n NAMESPACE, or all with -A."
-    return elsewhere(session)
+        return f"{TEAM_ROLES} Otherwise, choose another one with -n NAMESPACE."
+    return _CHOOSE_NAMESPACE
 
 
 def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:
