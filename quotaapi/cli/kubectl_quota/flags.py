@@ -184,7 +184,9 @@ def _add_why_flags(why: CommandParser) -> None:
 
 def _add_list_flags(commands: Mapping[str, CommandParser]) -> None:
     for name in _LISTS[1:]:
-        commands[name].add_argument("--quota", type=_quota, metavar=QUOTA, help="include only this quota")
+        commands[name].add_argument(
+            "--quota", type=_quota, metavar=QUOTA, help="include only this quota and its children"
+        )
     add = commands["top"].add_argument
     add(
         "--sort-by",
@@ -273,7 +275,7 @@ def _add_request_flags(request: CommandParser, approve: CommandParser, deny: Com
         "--quota",
         type=_quota,
         metavar=QUOTA,
-        help="the request's quota; needed if you can't read requests in its namespace",
+        help="the request's quota or its parent, if you can't read requests in its namespace",
     )
     for add in (approve.add_argument, deny.add_argument):
         add("--uid", default="", help="fail if the request no longer has this metadata.uid")

@@ -1,13 +1,15 @@
-"""Lists the QuotaRequests for one quota, for owners who can't list the requests of all namespaces."""
+"""Lists the QuotaRequests for a quota and its descendants, for owners who can't list all requests."""
 
 from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.register import QUOTA_REQUEST
+from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.garden.v1beta1.reports.usagereport import revealed
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.quotaserver.reports.parameters import invalid_token, limit_parameter
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.reports.usage.coverage import read_coverage
 from storage.interface import Facts, ListOptions
 
 
@@ -20,8 +22,13 @@ async def read_requests(sources: ReportSources, request: ReportRequest) -> Repor
     if token and token.count("/") != 1:
         raise invalid_token(token)
 
+    coverage = await read_coverage(sources, scope, BY_NAMESPACE)
+    namespaces = {account.namespace for account in coverage.accounts}
+
     def is_for_quota(facts: Facts) -> bool:
-        return f"{facts.fields['spec.quotaRef.namespace']}/{facts.fields['spec.quotaRef.name']}" == scope.quota
+        quota = f"{facts.fields['spec.quotaRef.namespace']}/{facts.fields['spec.quotaRef.name']}"
+        # A child that was moved here can still have requests from the namespaces of another department.
+        return quota == scope.quota or (quota in coverage.quotas and facts.fields["metadata.namespace"] in namespaces)
 
     options = ListOptions(0, predicate=is_for_quota)
     listed = await sources.reader.list(resource_prefix(QUOTA_REQUEST.plural, scope.namespace), options)

@@ -8,7 +8,6 @@ from aiohttp import web
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import canonical_metric
-from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.quotas.quotadecision import GRANT
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
@@ -210,11 +209,8 @@ async def _readable_request(visit: Visit) -> RawQuotaRequest:
     try:
         return cast("RawQuotaRequest", await visit.named("quotarequests"))
     except Forbidden:
-        own = map(QuotaRef.to, await quota_reader.own_quotas(visit))
-        quotas = sorted({*own, *await quota_reader.divisible_quotas(visit)})
-        for request in await quota_reader.requests_of_quotas(visit, quotas, visit.namespace) or ():
-            if request["metadata"]["name"] == visit.name:
-                return request
+        if request := await quota_reader.managed_request(visit, visit.namespace, visit.name):
+            return request
         raise
 
 
