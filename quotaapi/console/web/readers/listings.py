@@ -1,12 +1,17 @@
 """Lists of objects that are shared by several views."""
 
 from collections.abc import Container, Sequence
+from typing import cast
 
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import CLUSTER
+from quotaapi.console.model.limits import is_requestable
 from quotaapi.console.readers.object_reader import charged
 from quotaapi.console.readers.usage_reports import UsageQuery
+from quotaapi.console.text.names import quota_name_of
 from quotaapi.console.web.models.object_columns import request_columns
 from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.visit import Visit
@@ -27,6 +32,14 @@ async def users_of_bindings(visit: Visit, namespace: str, names: Container[str])
         return None
     types = [obj.type for obj in found.objects if obj.binding in names]
     return types.count(CLUSTER), len(types) - types.count(CLUSTER)
+
+
+async def requestable_quotas(visit: Visit) -> list[str]:
+    """Returns the names of the quotas of which the user can request more from their home namespace."""
+    if not (visit.home and await visit.may("create", "quotarequests", visit.home)):
+        return []
+    applied = cast("list[RawAppliedQuota] | None", await if_allowed(visit.items("appliedquotas", visit.home)))
+    return [quota_name_of(quota) for quota in applied or () if is_requestable(quota)]
 
 
 def table_of_requests(visit: Visit, requests: Sequence[RawQuotaRequest]) -> Table[RawQuotaRequest]:

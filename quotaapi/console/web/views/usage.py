@@ -84,6 +84,7 @@ async def quota_detail(visit: Visit) -> Screen:
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="namespace"),
         grants=active_grants(requests or ()),
         requests=None if requests is None else listings.table_of_requests(visit, requests),
+        requestable=await listings.requestable_quotas(visit),
         may_edit=await visit.may("patch", "quotas", visit.namespace, visit.name),
         may_delete=await visit.may("delete", "quotas", visit.namespace, visit.name),
         may_bind=not selects and await visit.may("create", "secretbindings"),
