@@ -7,7 +7,7 @@ are taken from just one response: the one with the highest count for that namesp
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final, cast
 
@@ -20,10 +20,17 @@ from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
 from apis.garden.v1beta1.reports.refusal import REFUSAL
 from apis.garden.v1beta1.wire.refusal import RawExceeded, RawRefusal
 from apis.meta.types.times import parse_rfc3339
+from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.model.report_values import partial_note, scope_words
 from quotaapi.console.readers.quota_reader import Asker
-from quotaapi.console.readers.report_scopes import Answer, ReportRequest, read_allowed_parts
+from quotaapi.console.readers.report_scopes import (
+    Answer,
+    ReportRequest,
+    read_allowed_parts,
+    read_report,
+    read_topmost_quotas,
+)
 
 OTHER_WORKLOADS: Final = "(other workloads)"
 """The label for the row that combines all refusals that aren't listed under their own workload."""
@@ -113,7 +120,22 @@ async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) ->
 
     Raises Forbidden if the user may not see any, and KubeError for other failures.
     """
-    answers = await _answers(asker, query, limit=limit)
+    return _merged(query, await _answers(asker, _request(query, limit=limit)), limit)
+
+
+async def read_managed_refusals(asker: Asker, query: RefusalQuery, departments: Iterable[QuotaRef]) -> Refusals | None:
+    """Returns the refusals in the query's namespace, and under the quotas that `read_topmost_quotas` finds.
+
+    Returns None if the user may read neither. Raises KubeError.
+    """
+    request = _request(query)
+    answers = await read_topmost_quotas(asker, replace(request, namespace=""), departments)
+    if own := await if_allowed(read_report(asker, request)):
+        answers.insert(0, own)
+    return _merged(query, answers) if answers else None
+
+
+def _merged(query: RefusalQuery, answers: Sequence[Answer], limit: int = 0) -> Refusals:
     rows = _newest_first(map(_items, answers))[: limit or None]
     return Refusals(rows, partial_note(_coverage(query), list(map(_coverage, answers))))
 
@@ -128,7 +150,7 @@ async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, Refusal
     Raises Forbidden if the user may not see any refusals, and KubeError for other failures.
     """
     counts = Counter[tuple[str, str]]()
-    for answer in await _answers(asker, query, group_by=BY_QUOTA):
+    for answer in await _answers(asker, _request(query, group_by=BY_QUOTA)):
         # If several responses name a quota, the one with the highest count includes the others.
         counts |= Counter({(_quota_of(item), item["action"]): item["count"] for item in _items(answer)})
     return {quota: RefusalCount(counts[quota, Action.DENY], counts[quota, Action.WARN]) for quota, _ in counts if quota}
@@ -187,15 +209,16 @@ def _requests(items: Sequence[RawRefusal]) -> int:
     return sum(item["count"] for item in items)
 
 
-async def _answers(asker: Asker, query: RefusalQuery, *, group_by: str = "", limit: int = 0) -> list[Answer]:
+def _request(query: RefusalQuery, *, group_by: str = "", limit: int = 0) -> ReportRequest:
     parameters = {
         **(query.period.parameters if query.period else {}),
         "groupBy": group_by,
         "limit": str(limit or MAX_LIMIT),
     }
-    request = ReportRequest(
-        REFUSAL.plural, REFUSAL.plural, parameters, query.quota, query.namespace, all_pages=not limit
-    )
+    return ReportRequest(REFUSAL.plural, REFUSAL.plural, parameters, query.quota, query.namespace, all_pages=not limit)
+
+
+async def _answers(asker: Asker, request: ReportRequest) -> list[Answer]:
     return await read_allowed_parts(asker, request, lambda listing: bool(listing.items))
 
 

@@ -154,7 +154,7 @@ def test_the_page_of_a_quota_leaves_exports_to_the_bill(site) -> None:
 def test_a_limit_needs_attention_if_it_is_exceeded_or_has_just_refused_something(site) -> None:
     page = Reader(site.url, ADMIN, "/?attention=Limits")
 
-    assert page.texts(".items a") == ["platform/trial", "platform/steady"]
+    assert page.texts(".items a") == ["platform/steady", "platform/trial"]
     page.shows(".items li", "platform/trial", "12 of 8", "of which 9 pending")
     page.shows("#quotas tr", "platform/trial", "12 of 8", "of which 9 pending")
 

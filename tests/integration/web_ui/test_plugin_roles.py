@@ -72,9 +72,11 @@ def test_refusals_are_read_with_any_right_that_covers_them(site: Installation, q
     wait_until(lambda: row in quota(f"view@{team}", f"refusals -n {team}")[1])
 
     assert f"{team} {row}" in quota(ADMIN, "refusals -A")[1]
-    assert row not in quota(ADMIN, f"refusals -n {team}-lab")[1]
+    assert row in quota(ADMIN, f"refusals -n {team}-lab")[1]
+    assert row not in quota(ADMIN, "refusals -n other")[1]
     assert mentions(quota(f"view@{team}", f"-n {team}")[1], "Refused", "QuotaClaim/large")
-    assert "Refused" not in quota(ADMIN, f"-n {team}-lab")[1]
+    assert mentions(quota(ADMIN, f"-n {team}-lab")[1], "Refused", "QuotaClaim/large", "2 of 20")
+    assert "Refused" not in quota(ADMIN, "-n other")[1]
     for home in (team, f"{team}-lab"):
         assert row in quota(f"view@{home}", f"refusals -n {team} --quota {team}-lab/share")[1]
     assert quota("view@other", f"refusals -n {team}")[0] == 1

@@ -1,13 +1,13 @@
 """Implements `kubectl quota` without a subcommand, which shows a namespace's remaining quota or a list of quotas."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, cast
 
 from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
-from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.appliedquota import currency_of, with_currency
 from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -15,16 +15,17 @@ from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.client.team_roles import TEAM_ROLES
+from quotaapi.console.model.limits import is_shared
 from quotaapi.console.plugin.output.view import View, note
 from quotaapi.console.plugin.quotas.eviction_table import print_evictions
 from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota_list
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.quotas.tree import print_tree
-from quotaapi.console.plugin.refusals import mention_recent
+from quotaapi.console.plugin.refusals import mention_recent, print_urgent, read_recent
 from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.readers.division import read_trees
+from quotaapi.console.readers.division import Tree, read_trees
 from quotaapi.console.readers.usage_reports import read_currency
 from quotaapi.console.text.display import only_warns, unenforced
 from quotaapi.console.text.names import full_name, quota_name_of
@@ -36,7 +37,7 @@ _CHOOSE_NAMESPACE: Final = "Choose a namespace with -n NAMESPACE."
 
 
 async def show(session: Session, view: View, only: Choice) -> None:
-    """Prints the remaining quota of the session's namespace. Raises KubeError.
+    """Prints any urgent refusals, and then the remaining quota of the session's namespace. Raises KubeError.
 
     If there are Quota objects in that namespace, they are listed afterwards, together with their child
     quotas. If the session covers all namespaces, or `only` selects specific quotas, just the list of quotas
@@ -58,25 +59,42 @@ async def show(session: Session, view: View, only: Choice) -> None:
         applied = None
     everything: list[RawAnyQuota] = [*(applied or ()), *(quotas or ())]
     warn_of_unenforced(everything)
+    summaries = await read_summaries(session, quotas or ())
+    trees = await read_trees(session, quotas or ()) if session.namespace else []
+    refusals = [] if only else await read_recent(session, [*_with_usage(summaries, trees), *(applied or ())])
+    print_urgent(session, view, refusals)
     if applied:
         await _print_namespaces(session, view, applied, bindings)
-    # A quota that applies only to its own namespace has been shown already.
-    shown = set(map(quota_name_of, applied or ()))
-    summaries = [
-        summary
-        for summary in await read_summaries(session, quotas or ())
-        if full_name(summary.quota) not in shown or len(summary.applied or ()) > 1
-    ]
-    if applied and summaries:
-        view.line(f"\nQuotas that are stored in {session.namespace}:")
-    print_quota_list(view, summaries)
-    if session.namespace:
-        for tree in await read_trees(session, quotas or ()):
-            print_tree(view, tree)
+    _print_stored(session, view, summaries, applied or ())
+    for tree in trees:
+        print_tree(view, tree)
     await print_evictions(session, view, everything)
-    if everything and not only:
-        await mention_recent(session, view)
+    mention_recent(session, view, refusals)
     await _explain_empty_output(session, only, everything)
+
+
+def _with_usage(summaries: Iterable[QuotaSummary], trees: Iterable[Tree]) -> Iterator[RawAnyQuota]:
+    """Yields the objects that have these quotas' usage: shared Quotas, and the AppliedQuotas of the others."""
+    for tree in trees:
+        yield from (with_currency(branch.quota, tree.currency) for branch in tree.branches if is_shared(branch.quota))
+    for summary in summaries:
+        if is_shared(summary.quota):
+            yield with_currency(summary.quota, summary.currency)
+        else:
+            yield from summary.applied or ()
+
+
+def _print_stored(
+    session: Session, view: View, summaries: Sequence[QuotaSummary], applied: Sequence[RawAppliedQuota]
+) -> None:
+    # A quota that applies only to its own namespace has been shown already.
+    shown = set(map(quota_name_of, applied))
+    others = [
+        summary for summary in summaries if full_name(summary.quota) not in shown or len(summary.applied or ()) > 1
+    ]
+    if applied and others:
+        view.line(f"\nQuotas that are stored in {session.namespace}:")
+    print_quota_list(view, others)
 
 
 async def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[RawAnyQuota]) -> None:

@@ -7,7 +7,7 @@ of one topic instead.
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import cast
 
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
@@ -18,11 +18,11 @@ from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import once_each
 from quotaapi.console.model.limits import applied_budgets, is_shared
-from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.console.readers.object_reader import ChargedObjects
-from quotaapi.console.readers.refusals import Refusal, RefusalQuery, read_refusals
+from quotaapi.console.readers.recent_refusals import RefusalSummary, recent_days, summarize
+from quotaapi.console.readers.refusals import RefusalQuery, read_refusals
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.text.names import full_name
 from quotaapi.console.web.models import attention
@@ -75,10 +75,15 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     may_bind = await visit.may("create", "secretbindings")
     clusters = await metered_clusters(visit)
     meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()
+    refusals = await _recent_refusals(visit, ledgers, now)
+    if only_own:
+        names = set(map(full_name, quotas))
+        refusals = [summary for summary in refusals if summary.cause.quota in names]
     items = (
         *attention.eviction_items(evictions),
         *attention.budget_items(budgets),
-        *attention.limit_items(ledgers, await _latest_refusals(visit, now), pending),
+        *attention.refusal_items(refusals, pending),
+        *attention.limit_items(ledgers, pending),
         *attention.warning_items(overview.warnings),
         *attention.request_items(requests, now, visit.currency),
         *attention.expiring_items(expiring.objects, now),
@@ -97,7 +102,8 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
     items = (
         *attention.eviction_items(await read_evictions(visit, applied)),
         *attention.budget_items(applied_budgets(applied, now), of_one=True),
-        *attention.limit_items(applied, await _latest_refusals(visit, now, visit.home), {}, of_one=True),
+        *attention.refusal_items(await _recent_refusals(visit, applied, now, visit.home), {}, home=visit.home),
+        *attention.limit_items(applied, {}, of_one=True),
         *attention.request_items(await quota_reader.requests(visit, visit.home), now, visit.currency),
         *attention.expiring_items(expiring.objects, now),
         *attention.unenforced_items(applied),
@@ -105,11 +111,13 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
     return _chosen(visit, items, expiring.cut_off)
 
 
-async def _latest_refusals(visit: Visit, now: datetime, namespace: str = "") -> list[Refusal]:
-    """Returns the refusals of today and yesterday, as far as the user may read them."""
-    query = RefusalQuery(DayRange(now.date() - timedelta(1), now.date()), namespace=namespace)
+async def _recent_refusals(
+    visit: Visit, quotas: Sequence[RawAnyQuota], now: datetime, namespace: str = ""
+) -> list[RefusalSummary]:
+    """Sums up the last day's refusals, as far as the user may read them."""
+    query = RefusalQuery(recent_days(now), namespace=namespace)
     found = await if_allowed(read_refusals(visit, query, limit=MAX_REFUSALS))
-    return found.rows if found else []
+    return summarize(found.rows, quotas, now) if found else []
 
 
 async def _expiring(visit: Visit, scopes: Iterable[UsageQuery]) -> ChargedObjects:

@@ -1,0 +1,114 @@
+"""Sums up the last day's refusals by quota, for the first screen of the web UI and of the plugin.
+
+A quota's usage doesn't tell whether it is stopping anyone. With 6 of 8 GPUs in use, it refuses a Job that needs 4,
+whereas a full quota may refuse nothing. So the summaries start from the refusals, and only add the usage to
+explain them.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from typing import Final
+
+from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_title
+from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.model.periods import DayRange
+from quotaapi.console.readers.refusals import Exceeded, Refusal
+
+_RECENT: Final = timedelta(days=1)
+
+_URGENT: Final = timedelta(hours=1)
+"""Kubernetes' controllers retry at least every 17 minutes, so a workload that is still waiting stays urgent."""
+
+
+@dataclass(frozen=True, slots=True)
+class RefusalSummary:
+    """The recent refusals by one quota. If the quota limits each namespace separately, they are from one namespace.
+
+    * `is_urgent` is true if any of them happened in the last hour.
+    * `example` is the latest one that has details, and `cause` is what it exceeded.
+    * `restriction` is the current state of that limit or budget, if it still exists and the user can see it.
+    """
+
+    refusals: Sequence[Refusal]
+    is_urgent: bool
+    example: Refusal
+    cause: Exceeded
+    restriction: AppliedLimit | AppliedBudget | None
+
+    @property
+    def last_time(self) -> datetime:
+        return max(refusal.last_time for refusal in self.refusals)
+
+    @property
+    def namespaces(self) -> set[str]:
+        return {refusal.namespace for refusal in self.refusals}
+
+    @property
+    def reason(self) -> str:
+        """Text such as "GPUs: 6 of 8 in use"."""
+        if self.restriction:
+            return self.restriction.summary
+        if not self.cause.metric:
+            return "Various limits"
+        if not self.cause.quota:
+            return "Too many objects in the namespace"
+        return metric_title(self.cause.metric, before="budget" if self.cause.is_budget else "limit")
+
+    def attempts(self, here: str = "") -> str:
+        """Returns text such as "Refused Job/train (4 GPUs) in lab 13 times, most recently", for a time to follow.
+
+        The namespace is left out if it is `here`.
+        """
+        words = ["Refused", self.example.workload or "workloads"]
+        if self.cause.max_requested and not self.cause.is_budget:
+            words.append(f"({amount_phrase(self.cause.metric, self.cause.max_requested)})")
+        if self.example.namespace != here:
+            words.append(f"in {self.example.namespace}")
+        if others := len({(refusal.namespace, refusal.workload) for refusal in self.refusals}) - 1:
+            words.append("and another workload" if others == 1 else "and other workloads")
+        if (count := sum(refusal.count for refusal in self.refusals)) > 1:
+            words.append(f"{count:,} times, most recently")
+        return " ".join(words)
+
+
+def recent_days(now: datetime) -> DayRange:
+    """Returns the days whose refusals `summarize` needs."""
+    return DayRange((now - _RECENT).date(), now.date())
+
+
+def summarize(refusals: Iterable[Refusal], quotas: Sequence[RawAnyQuota], now: datetime) -> list[RefusalSummary]:
+    """Groups the refusals of the last 24 hours. `quotas` are the AppliedQuotas and shared Quotas that the user sees.
+
+    Parent quotas come first, because they stop several teams. The others follow by their number of refused namespaces.
+    """
+    restrictions = defaultdict[tuple[str, str], list[AppliedLimit | AppliedBudget]](list)
+    known: list[AppliedLimit | AppliedBudget] = [*applied_limits(quotas), *applied_budgets(quotas, now)]
+    for restriction in known:
+        restrictions[restriction.quota_name, restriction.namespace].append(restriction)
+    groups = defaultdict[tuple[str, str], list[Refusal]](list)
+    for refusal in refusals:
+        if refusal.action is Action.DENY and now - refusal.last_time < _RECENT:
+            for quota in {cause.quota for cause in refusal.exceeded}:
+                is_shared = (quota, "") in restrictions
+                groups[quota, "" if is_shared else refusal.namespace].append(refusal)
+    summaries = [_summary(key[0], groups[key], restrictions[key], now) for key in sorted(groups)]
+    parents = {str(parent) for parent in map(parent_of, quotas) if parent}
+    return sorted(summaries, key=lambda summary: (summary.cause.quota not in parents, -len(summary.namespaces)))
+
+
+def _summary(
+    quota: str, refusals: Sequence[Refusal], restrictions: Iterable[AppliedLimit | AppliedBudget], now: datetime
+) -> RefusalSummary:
+    urgent = [refusal for refusal in refusals if now - refusal.last_time < _URGENT]
+    example = max(urgent or refusals, key=lambda refusal: (bool(refusal.metric), refusal.last_time))
+    # A higher limit wouldn't help while a budget is spent.
+    cause = max((cause for cause in example.exceeded if cause.quota == quota), key=lambda cause: cause.is_budget)
+    kind = AppliedBudget if cause.is_budget else AppliedLimit
+    by_metric = {restriction.metric: restriction for restriction in restrictions if isinstance(restriction, kind)}
+    return RefusalSummary(refusals, bool(urgent), example, cause, by_metric.get(canonical_name(cause.metric)))
