@@ -6,10 +6,10 @@ from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE
 from apis.garden.v1beta1.reports.usagereport import revealed
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.offload import in_parts
+from quotaapi.quotaserver.reports.coverage import read_coverage
 from quotaapi.quotaserver.reports.parameters import invalid_token, limit_parameter
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
-from quotaapi.quotaserver.reports.usage.coverage import read_coverage
 from storage.interface import Facts, ListOptions
 
 

@@ -1,18 +1,18 @@
 """Computes the pages of a UsageReport from the watch cache.
 
-`coverage.py` finds what the report covers, `namespace_rows.py` or `object_rows.py` adds it up, and `page.py` sorts
+`reports/coverage.py` finds what it covers, `namespace_rows.py` or `object_rows.py` adds that up, and `page.py` sorts
 the rows. Pages aren't tied to a revision. Each shows the current state, starting where the previous page ended.
 """
 
 from admission.enforcement.condition import unbilled_warnings
 from admission.enforcement.gaps import merged
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
+from quotaapi.quotaserver.reports.coverage import Coverage, read_coverage
 from quotaapi.quotaserver.reports.gaps import find_gaps, gap_warnings
 from quotaapi.quotaserver.reports.heading import heading, limits_of, warnings
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
 from quotaapi.quotaserver.reports.sources import ReportSources
-from quotaapi.quotaserver.reports.usage.coverage import Coverage, read_coverage
 from quotaapi.quotaserver.reports.usage.namespace_rows import add_namespace_rows
 from quotaapi.quotaserver.reports.usage.object_rows import add_object_rows, possible_namespaces
 from quotaapi.quotaserver.reports.usage.page import UsagePage

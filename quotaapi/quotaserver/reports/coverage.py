@@ -1,4 +1,4 @@
-"""Finds the quotas and accounts that a usage report covers, in the watch cache.
+"""Finds the quotas and accounts that a usage report or a list of requests covers, in the watch cache.
 
 An *account* is a namespace, or the part of it that uses a quota through bindings. `reports/accounts.py` decides which
 ones a report includes, by the same rules as for a bill. All groupings start from these accounts, so no grouping can
