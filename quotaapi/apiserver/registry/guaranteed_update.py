@@ -31,8 +31,8 @@ commits. So before a request is refused, the record is checked against etcd.
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from contextlib import nullcontext, suppress
-from typing import Any, Final, TypeVar
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
+from typing import Any, Final, Generic, TypeVar
 
 from admission.attributes import Attributes
 from apis.meta import errors
@@ -73,59 +73,100 @@ It returns a `Commit` function that stores the change, or raises StatusError if 
 """
 
 
+class _Overtaken(Exception):
+    """Raised when this process has seen a newer version of the object since the attempt began."""
+
+
+class _Outdated(Exception):
+    """Raised when etcd turns out to have a version of the object that the attempt didn't know about."""
+
+
 async def guaranteed_update(store: StoreOptions, namespace: str, name: str, admit: Admit[T]) -> T | None:
     """Changes an existing object: it runs admission, commits the change, and retries on conflicts.
 
     On each attempt, `admit` is called with the stored object. It runs admission, and returns a function that
-    commits the change. Returns that function's result, or None if the object doesn't exist.
+    commits the change. Returns that function's result, or None if the object doesn't exist. Raises StatusError if
+    the change is refused, or with the code 409 if the object keeps changing.
     """
-    key = store.key(namespace, name)
-    deadline = time.monotonic() + RETRY_SECONDS
-    admissions = 0
+    update = _Update(store, store.key(namespace, name), admit)
     conflicts = 0
-    read_from_etcd = False
     while conflicts < ATTEMPTS:
-        async with store.retries.setdefault(key, asyncio.Lock()) if admissions else nullcontext():
-            record = await store.newest(key)
-            if record is None:
-                # Take the lock on a retry. Otherwise this process could create the object during every check
-                # with etcd.
-                async with store.transactor.lock_object(key) if conflicts else nullcontext():
-                    if await store.newest(key) is None:
-                        if await store.is_current(key, None):
-                            return None
-                        conflicts += 1
-                continue
-            starves = store.for_controllers and admissions >= CONTROLLER_ADMISSIONS
-            try:
-                commit = await admit(record, _skip if starves else _run)
-            except StatusError:
-                if read_from_etcd or await store.is_current(key, record):
-                    raise
-                # Just after etcd is restored from a backup, the cached record can take precedence over the
-                # one that was just read.
-                read_from_etcd = await store.newest(key) is not record
-                conflicts += 1
-                continue
-            admissions += 1
-            async with store.transactor.lock_object(key):
-                newest = await store.newest(key)
-                if newest is None or not await _is_unchanged(store, record, newest):
-                    if time.monotonic() < deadline:
-                        continue
-                    break
-                if (written := await _commit(store, commit, newest, deadline)) is not None:
-                    return written
-                conflicts += 1
+        try:
+            async with update.turn():
+                return await update.attempt()
+        except _Outdated:
+            conflicts += 1
+        except _Overtaken:
+            # This is routine for a popular object and costs etcd nothing, so only the time is limited.
+            if time.monotonic() >= update.deadline:
+                break
     raise errors.conflict(store.resource, name)
 
 
-async def _commit(store: StoreOptions, commit: Commit[T], record: Record, deadline: float) -> T | None:
+class _Update(Generic[T]):
+    """One request's attempts to change an object."""
+
+    def __init__(self, store: StoreOptions, key: str, admit: Admit[T]) -> None:
+        self.deadline = time.monotonic() + RETRY_SECONDS
+        self._store = store
+        self._key = key
+        self._admit = admit
+        self._times_admitted = 0
+        self._has_read_from_etcd = False
+
+    def turn(self) -> AbstractAsyncContextManager[None]:
+        """Waits for the other requests that are repeating their admission, if this one has to repeat it too."""
+        if not self._times_admitted:
+            return nullcontext()
+        return self._store.retries.setdefault(self._key, asyncio.Lock())
+
+    async def attempt(self) -> T | None:
+        """Goes through the four steps once. Raises _Overtaken or _Outdated if they have to be repeated."""
+        store = self._store
+        record = await store.newest(self._key)
+        if record is None:
+            await self._confirm_missing()
+            return None
+        commit = await self._run_admission(record)
+        async with store.transactor.lock_object(self._key):
+            newest = await store.newest(self._key)
+            if newest is None or not await _is_unchanged(store, record, newest):
+                raise _Overtaken
+            return await _commit(store, commit, newest, self.deadline)
+
+    async def _confirm_missing(self) -> None:
+        store = self._store
+        if await store.is_current(self._key, None):
+            return
+        # Without the lock, this process could create and delete the object during every check.
+        async with store.transactor.lock_object(self._key):
+            if await store.newest(self._key) is not None:
+                raise _Overtaken
+            if not await store.is_current(self._key, None):
+                raise _Outdated
+
+    async def _run_admission(self, record: Record) -> Commit[T]:
+        store = self._store
+        skips_plugins = store.for_controllers and self._times_admitted >= CONTROLLER_ADMISSIONS
+        try:
+            commit = await self._admit(record, _skip if skips_plugins else _run)
+        except StatusError:
+            if self._has_read_from_etcd or await store.is_current(self._key, record):
+                raise
+            # Just after etcd is restored from a backup, the cached record can take precedence over the
+            # one that was just read.
+            self._has_read_from_etcd = await store.newest(self._key) is not record
+            raise _Outdated from None
+        self._times_admitted += 1
+        return commit
+
+
+async def _commit(store: StoreOptions, commit: Commit[T], record: Record, deadline: float) -> T:
     """Commits a change that has passed admission, and returns the result.
 
     The commit can conflict with a change by another replica. If that replica changed only the usage in the
     object's status, the commit is retried until the deadline. After any other conflict, or once the deadline
-    has passed, this returns None, and the caller has to run admission again.
+    has passed, this raises _Outdated, and the caller has to run admission again.
     """
     while True:
         with suppress(TransactionConflict):
@@ -133,9 +174,9 @@ async def _commit(store: StoreOptions, commit: Commit[T], record: Record, deadli
                 return written
         newest = await store.newest(record.key)
         if newest is None or newest.mod_revision <= record.mod_revision:
-            return None
+            raise _Outdated
         if time.monotonic() > deadline or not await _is_unchanged(store, record, newest):
-            return None
+            raise _Outdated
         record = newest
 
 
