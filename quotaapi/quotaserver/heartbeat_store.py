@@ -44,6 +44,26 @@ _DELAY: Final = metrics.sampled(
 _Stored = Mapping[str, Snapshot]
 
 
+@dataclass(frozen=True, slots=True)
+class _Renewal:
+    """A sender's record before and after a heartbeat."""
+
+    last: Heartbeat
+    new: Heartbeat
+    ends_retirement: bool = False
+
+    def writes(self) -> Iterator[Write]:
+        if self.ends_retirement:
+            yield Delete(self.new.sender.retired_key)
+        yield Put(self.new.sender.key, self.new.encode())
+
+    def ended_gaps(self, now: datetime) -> set[Gap]:
+        last = self.last
+        if last.restriction != self.new.restriction:  # It may have changed at any time since the last heartbeat.
+            last = last._replace(restriction=union_of_names(last.restriction, self.new.restriction))
+        return set(last.gaps(now)).difference(self.new.gaps(now))
+
+
 class HeartbeatStore:
     """Writes the records of heartbeats and gaps. Its methods must not be cancelled, and raise TransactionError.
 
@@ -71,30 +91,39 @@ class HeartbeatStore:
             now = self._clock()
             ended: set[Gap] = set()
             for sender, progress in reported.items():
-                retired = stored[sender.retired_key].record
-                if retired and not Heartbeat.of_record(retired).is_from(uid):
-                    retired = None  # It is kept, because its cluster may come back under another name.
-                record = stored[sender.key].record or retired
-                if record is None and not progress.is_watching:
-                    continue  # Metering hasn't begun yet.
-                if record:
-                    last = Heartbeat.of_record(record)
-                else:
-                    heard = max((former.heard for former in self._before_renaming(sender, uid)), default=now)
-                    last = Heartbeat(sender, now, heard, restriction=restriction)
-                new = last._replace(restriction=restriction, cluster_uid=uid).after(progress, now)
-                if retired:
-                    new = new._replace(time=now)  # It wasn't expected to watch until now.
-                    yield Delete(sender.retired_key)
-                elif record and _is_repetition(last, new):
-                    continue
-                if last.restriction != restriction:  # It may have changed at any time since the last heartbeat.
-                    last = last._replace(restriction=union_of_names(last.restriction, restriction))
-                ended |= set(last.gaps(now)).difference(new.gaps(now))
-                yield Put(sender.key, new.encode())
+                received = Heartbeat(sender, time=now, heard=now, restriction=restriction, cluster_uid=uid)
+                if renewal := self._renewal(stored, received, progress):
+                    yield from renewal.writes()
+                    ended |= renewal.ended_gaps(now)
             yield from _end_gaps(stored, list(ended), now)
 
         await self._update(_keys(*reported), writes)
+
+    def _renewal(self, stored: _Stored, received: Heartbeat, progress: Progress) -> _Renewal | None:
+        """Combines a heartbeat with its sender's last one. Returns None if there is nothing to store."""
+        sender = received.sender
+        uid = received.cluster_uid
+        now = received.heard
+        current = _heartbeat_in(stored[sender.key])
+        retired = _heartbeat_in(stored[sender.retired_key])
+
+        def after(last: Heartbeat) -> Heartbeat:
+            return last._replace(restriction=received.restriction, cluster_uid=uid).after(progress, now)
+
+        # Another cluster's retired heartbeat is left alone, because that cluster may come back under a new name.
+        if retired and retired.is_from(uid):
+            last = current or retired
+            new = after(last)._replace(time=now)  # The sender wasn't expected to watch until now.
+            return _Renewal(last, new, ends_retirement=True)
+        if current:
+            new = after(current)
+            return None if _is_repetition(current, new) else _Renewal(current, new)
+        if not progress.is_watching:
+            return None  # Metering hasn't begun yet.
+        # This is the sender's first heartbeat. If its cluster had another name, the time in between can be a gap.
+        heard = max((former.heard for former in self._before_renaming(sender, uid)), default=now)
+        last = received._replace(heard=heard)
+        return _Renewal(last, after(last))
 
     def _before_renaming(self, sender: Sender, uid: str) -> list[Heartbeat]:
         """Returns the retired heartbeats that the cluster with this uid has sent for the same Meter."""
@@ -162,6 +191,10 @@ class HeartbeatStore:
 def _keys(*senders: Sender) -> list[str]:
     own = (key for sender in senders for key in (sender.retired_key, sender.key))
     return [gaps_key(senders[0].cluster, senders[0].namespace), *own]
+
+
+def _heartbeat_in(stored: Snapshot) -> Heartbeat | None:
+    return Heartbeat.of_record(stored.record) if stored.record else None
 
 
 def _is_repetition(last: Heartbeat, new: Heartbeat) -> bool:
