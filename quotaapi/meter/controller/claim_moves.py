@@ -49,5 +49,5 @@ async def move(inventory: Inventory, key: Key) -> None:
             continue
         new = await store.get(key, target)
         state = merged(new.state if new else rule.NOTHING, old.state)
-        await store.save(key, new, state, old.attribution, namespace=target, replaces=old)
+        await store.take_over(key, new, state, namespace=target, replaces=old)
         await store.release(key, old)
