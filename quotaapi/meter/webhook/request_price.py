@@ -1,11 +1,13 @@
 """Calculates what a create or update needs to reserve."""
 
 import secrets
+from typing import NamedTuple
 
 from admission.meter_pricing.quote import ONLY_WARNS, quote
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
 from apis.garden.v1beta1.metering.meter import PODS, WARN
+from apis.meta.errors import StatusError
 from apis.meta.unstructured import at, is_terminating
 from apis.meta.values import Object
 from quotaapi.kube.errors import Forbidden, KubeError
@@ -18,53 +20,84 @@ from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.webhook import refusals
 
 
+class _Need(NamedTuple):
+    """The amounts that a request must reserve, and the metrics in which it would lead to new spending."""
+
+    amounts: Usage
+    increased: set[str]
+
+
 async def price_request(
     inventory: Inventory, new: Object, old: Object | None, user: str, *, shrinks: bool
 ) -> rule.AdmittedRequest | None:
     """Prices a request, and returns the record to add to the object's claim.
 
     Returns None if no quota needs to be reserved, for example because an update doesn't increase the
-    price.
+    price. Raises StatusError if the object can't be priced, and KubeError.
     """
     if not await _may_evaluate(inventory, new):
         raise refusals.unavailable(f"the meter needs permission to list and watch {inventory.name}")
     evaluator = inventory.evaluator
-    limited = inventory.context.limited
     now_seconds = inventory.context.settings.unix_time()
     priced = await evaluator.confirmed(new, now_seconds, trust_cache=True)
     for_pod = priced.covering_pod if user == SCHEDULER and old is None else ""
-    if for_pod:
-        priced = priced.covered()
-    before: Usage | str | None = None
-    was = None
-    resumes = False
-    if old is not None:
+    if old is None:
+        base = rule.Version(version_of(new).uid, "")
+        priced = priced.covered() if for_pod else priced
+        need = _need_of_create(inventory, new, priced)
+    else:
+        base = version_of(old)
         claim = inventory.claims.values.get(key_of(old))
         priced = inventory.node_prices.priced(priced, claim)
         was = inventory.node_prices.priced(await evaluator.current(old, now_seconds), claim)
-        resumes = was.price.is_paused and not priced.price.is_paused
-        before = was.amounts(limited)
+        need = await _need_of_update(inventory, new, old, priced, was, shrinks=shrinks)
+    if need is None:
+        return None
+    shared = inventory.shared_device_metrics(key_of(new).namespace, new) if PODS in need.increased else set()
+    increased = frozenset(need.increased | (shared & inventory.context.limited))
+    devices = _devices(inventory, priced, shared, is_for_pod=bool(for_pod))
+    return rule.AdmittedRequest(secrets.token_hex(6), base, need.amounts, increased, for_pod, devices=devices)
+
+
+def _need_of_create(inventory: Inventory, new: Object, priced: PricedObject) -> _Need | None:
+    amounts = priced.amounts(inventory.context.limited)
+    if isinstance(amounts, str):
+        raise _unpriceable(inventory, new, amounts)
+    used = set(rule.excess(amounts, {}))
+    return _Need(amounts, used) if used else None
+
+
+async def _need_of_update(
+    inventory: Inventory, new: Object, old: Object, priced: PricedObject, was: PricedObject, *, shrinks: bool
+) -> _Need | None:
+    """Compares the price of `new`, which is `priced`, with the price of `old`, which is `was`."""
+    limited = inventory.context.limited
+    resumes = was.price.is_paused and not priced.price.is_paused
+    before = was.amounts(limited)
     amounts = priced.amounts(limited)
     if isinstance(amounts, str):
-        if not (old and isinstance(before, str) and (shrinks or _is_harmless(inventory, new, old))):
-            raise refusals.forbidden(inventory, key_of(new), f"it cannot be priced: {amounts}")
+        is_tolerated = isinstance(before, str) and (shrinks or _is_harmless(inventory, new, old))
+        if not is_tolerated:
+            raise _unpriceable(inventory, new, amounts)
         if not resumes:
             return None
         amounts = await _last_charge(inventory, key_of(new), priced)
-    # When a paused object resumes, all of its spending is new.
-    increase = set(rule.excess(amounts, before if isinstance(before, dict) and not resumes else {}))
-    if not increase:
+    used = set(rule.excess(amounts, {}))
+    if not used:
         return None
-    if was and isinstance(before, str) and not resumes:
+    if resumes:  # All of the object's spending is new.
+        unknown = inventory.pricer.unknown_metrics(amounts) & limited if priced.problem else set()
+        return _Need(amounts, used | unknown)
+    if isinstance(before, str):
         # The cached claim may be outdated, so the amounts are reserved even if none of them seems to be new.
-        increase = set(rule.excess(amounts, await _last_charge(inventory, key_of(new), was)))
-    if resumes and priced.problem:
-        increase |= inventory.pricer.unknown_metrics(amounts) & limited
-    shared = inventory.shared_device_metrics(key_of(new).namespace, new) if PODS in increase else set()
-    increase |= shared & limited
-    devices = _devices(inventory, priced, shared, is_for_pod=bool(for_pod))
-    base = version_of(old) if old else rule.Version(version_of(new).uid, "")
-    return rule.AdmittedRequest(secrets.token_hex(6), base, amounts, frozenset(increase), for_pod, devices=devices)
+        last_charge = await _last_charge(inventory, key_of(new), was)
+        return _Need(amounts, set(rule.excess(amounts, last_charge)))
+    increased = set(rule.excess(amounts, before))
+    return _Need(amounts, increased) if increased else None
+
+
+def _unpriceable(inventory: Inventory, obj: Object, why: str) -> StatusError:
+    return refusals.forbidden(inventory, key_of(obj), f"it cannot be priced: {why}")
 
 
 async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
