@@ -55,7 +55,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import field, replace
 from datetime import UTC, date, datetime, timedelta
 from functools import lru_cache
-from typing import Final
+from typing import Final, assert_never
 
 from admission.quota.model.usage import Usage, decode, rate_of
 from apis.garden.v1beta1.common.metric_names import count_names, is_fixed_name
@@ -195,8 +195,21 @@ class Spending:
         return max(self._net(period, metric), ZERO)
 
     def _net(self, period: Period, metric: str) -> NanoMillis:
-        measured = self.total.get(metric, ZERO) - _amount(self.before, metric, period)
+        measured = self.total.get(metric, ZERO) - self._total_at_start(period, metric)
         return measured + _amount(self.corrected, metric, period)
+
+    def _total_at_start(self, period: Period, metric: str) -> NanoMillis:
+        """Returns the value that `total` had when the current period started.
+
+        Zeros aren't stored. So a missing value means zero, but only for the periods that ledgers have always tracked.
+        A new period needs a case of its own: until it first renews, an existing ledger has no value for it, and zero
+        would count everything that the ledger has ever spent.
+        """
+        match period:
+            case Period.MONTH | Period.DAY | Period.WEEK | Period.QUARTER | Period.YEAR | Period.ONCE:
+                return _amount(self.before, metric, period)
+            case _:
+                assert_never(period)
 
     def renews_at(self, period: Period) -> int | None:
         """Returns when the next period starts, in Unix milliseconds, or None if the period never renews."""

@@ -32,6 +32,26 @@ def spent_hours(spending: Spending) -> dict[str, int]:
     return {period.value: spending.spent(period, "cpu") // CPU_HOUR for period in Period}
 
 
+@pytest.mark.parametrize("period", Period)
+def test_no_period_counts_what_an_existing_ledger_spent_before_it_began(period: Period) -> None:
+    """Don't add a new period to this ledger. The ledgers that users have already stored don't have it either."""
+    since = datetime(2001, 1, 1, tzinfo=UTC)
+    now = datetime(2027, 8, 12, 12, tzinfo=UTC)
+
+    def total_at(moment: datetime) -> int:
+        return (moment - since) // timedelta(hours=1) * CPU_HOUR
+
+    starts = {"Day": (8, 12), "Week": (8, 9), "Month": (8, 1), "Quarter": (7, 1), "Year": (1, 1)}
+    before = {name: str(total_at(datetime(2027, month, day, tzinfo=UTC))) for name, (month, day) in starts.items()}
+    stored = {"uid": "uid", "since": millis_of(since), "at": millis_of(now)}
+    stored |= {"total": {"cpu": str(total_at(now))}, "before": {"cpu": before}}
+    spending = spending_of(Header(charge={"cpu": "1"}, spending=stored))
+    start, _ = period.bounds(now) or (since, None)
+
+    assert spending is not None
+    assert spending.spent(period, "cpu") <= total_at(now) - total_at(start)
+
+
 def test_each_period_renews_without_a_write_also_in_a_week_that_spans_new_year() -> None:
     friday = millis_of(datetime(2027, 12, 24, tzinfo=UTC))
     saturday_noon = millis_of(datetime(2028, 1, 1, 12, tzinfo=UTC))
