@@ -49,7 +49,7 @@ from admission.quota.write_rules.change import Change, ObjectChange, check_size
 from admission.quota.write_rules.charge_path import ChargePath, UnresolvedError
 from admission.quota.write_rules.charged_change import ChargedChange
 from admission.quota.write_rules.correction_change import CorrectionChange, CorrectionUndo
-from admission.quota.write_rules.object_counts import COUNT_LIMITS, CountedCreate, CountLimits
+from admission.quota.write_rules.object_counts import COUNT_LIMITS, CountedCreate
 from admission.quota.write_rules.protection import ends_protection
 from admission.quota.write_rules.quota_change import QuotaChange
 from admission.quota.write_rules.quota_move import QuotaMove
@@ -75,6 +75,13 @@ def change_of(write: ObjectWrite, kinds: ChargedKinds, views: ViewCache, referen
         rule = CorrectionUndo if "undoes" in correction["spec"] else CorrectionChange
         return rule(write, correction)
     return RequestChange(write) if resource.plural == "quotarequests" else ObjectChange(write)
+
+
+def _lookup_of(change: ObjectChange) -> ChargePath | QuotaMove | None:
+    """Returns the part of a change that has to be told which quotas select which namespaces, if there is one."""
+    if isinstance(change, ChargedChange) and change.uses_ledgers:
+        return change.path
+    return change.move if isinstance(change, QuotaChange) else None
 
 
 def _stored_bytes(waiter: Waiter, committed: Committed) -> int:
@@ -142,27 +149,18 @@ class QuotaEvaluator:
         """Checks a request against the quotas and commits it. See `FinalAdmission.admit` for details."""
         trace.step("admission")
         attributes = write.attributes
-        if ends_protection(attributes) and attributes.resource.plural not in self.kinds:
-            # A refusal lists the objects that use this one, and the list should include the most recent ones.
-            await self._dependencies.references.catch_up()
-        seen = Snapshot(write.key, write.stored)
-        change: ObjectChange | CountedCreate
-        change = change_of(write, self.kinds, self.views, self._dependencies.references)
-        if isinstance(change, CorrectionChange):
-            await change.look_up(self._dependencies)
-        charged = change if isinstance(change, ChargedChange) else None
-        path = charged.path if charged is not None and charged.uses_ledgers else None
-        move = change.move if isinstance(change, QuotaChange) else None
-        if isinstance(limits := attributes.relied_on.get(COUNT_LIMITS), CountLimits):
-            change = CountedCreate(change, attributes, limits)
+        object_change = await self._prepare(write)
+        charged = object_change if isinstance(object_change, ChargedChange) else None
+        count_limits = attributes.relied_on.get(COUNT_LIMITS)
+        change = CountedCreate(object_change, attributes, count_limits) if count_limits else object_change
         # The store would also refuse an oversized object, but only after other requests had waited for it.
         check_size(write, change.size_bytes, self._max_object_bytes)
-        waiter = self._waiter(change, seen=seen, fencing_token=write.fencing_token)
+        waiter = self._waiter(change, seen=Snapshot(write.key, write.stored), fencing_token=write.fencing_token)
         waiter.dry_run = attributes.dry_run
         waiter.is_provisional = charged is not None and charged.is_provisional
         waiter.trace = trace.current()
         try:
-            committed = await self._resolved(waiter, path or move)
+            committed = await self._look_up_and_decide(waiter, _lookup_of(object_change))
         except errors.StatusError as refusal:
             if not waiter.is_provisional:
                 note_refusal(refusal)
@@ -176,6 +174,17 @@ class QuotaEvaluator:
         attributes.warnings.extend(change.warnings)
         self._record_refusal(write, charged, None)
         return committed
+
+    async def _prepare(self, write: ObjectWrite) -> ObjectChange:
+        """Returns the change for a request, after reading what a batch can't read under its locks."""
+        attributes = write.attributes
+        if ends_protection(attributes) and attributes.resource.plural not in self.kinds:
+            # A refusal lists the objects that use this one, and the list should include the most recent ones.
+            await self._dependencies.references.catch_up()
+        change = change_of(write, self.kinds, self.views, self._dependencies.references)
+        if isinstance(change, CorrectionChange):
+            await change.look_up(self._dependencies)
+        return change
 
     def _record_refusal(
         self, write: ObjectWrite, change: ChargedChange | None, outcome: errors.StatusError | None
@@ -201,7 +210,7 @@ class QuotaEvaluator:
         raises the same errors as `admit`.
         """
         waiter = self._waiter(change, seen=seen, fencing_token=fencing_token)
-        return await self._resolved(waiter, path)
+        return await self._look_up_and_decide(waiter, path)
 
     def _waiter(self, change: Change, *, seen: Snapshot | None, fencing_token: FencingToken | None) -> Waiter:
         loop = asyncio.get_running_loop()
@@ -209,14 +218,14 @@ class QuotaEvaluator:
             change, next(self._sequence), loop.time(), loop.create_future(), seen, fencing_token=fencing_token
         )
 
-    async def _resolved(self, waiter: Waiter, subject: ChargePath | QuotaMove | None) -> Committed | None:
+    async def _look_up_and_decide(self, waiter: Waiter, subject: ChargePath | QuotaMove | None) -> Committed | None:
         """Admits or refuses a request.
 
         If necessary, it first looks up the quotas that select the request's namespace, or the tree in which a quota
         moves.
         """
         if subject is None:
-            return await self._decided(waiter)
+            return await self._decide(waiter)
         loop = asyncio.get_running_loop()
         attempt = waiter
         while True:
@@ -227,7 +236,7 @@ class QuotaEvaluator:
                     subject.namespace, creates=subject.creates, again=attempt is not waiter
                 )
             try:
-                return await self._decided(attempt)
+                return await self._decide(attempt)
             except UnresolvedError:
                 if loop.time() > waiter.since + self._timeout:
                     raise
@@ -237,7 +246,7 @@ class QuotaEvaluator:
             # batch ends.
             attempt = replace(waiter, outcome=loop.create_future())
 
-    async def _decided(self, waiter: Waiter) -> Committed | None:
+    async def _decide(self, waiter: Waiter) -> Committed | None:
         waiter.required_keys = await self._plan(waiter)
         if waiter.required_keys.is_empty and waiter.seen is not None:
             return await self._write_alone(waiter, waiter.seen)

@@ -70,10 +70,12 @@ class ShootReviewer:
         for attempt in range(ATTEMPTS):
             path.resolution = await namespaces.for_write(path.namespace, creates=path.creates, again=attempt > 0)
             with suppress(UnresolvedError):
-                return self._judge(change, *await self._read(change, write))
+                return self._judge(change, write, *await self._read(change, write))
         raise UnresolvedError(f"the quotas that select namespace {path.namespace}")
 
-    def _judge(self, change: ChargedChange, revision: int, snapshots: dict[str, Snapshot]) -> Reviewed:
+    def _judge(
+        self, change: ChargedChange, write: ObjectWrite, revision: int, snapshots: dict[str, Snapshot]
+    ) -> Reviewed:
         balances = Balances(snapshots, self._views, self._dependencies)
         try:
             judgement = change.judge(balances)
@@ -81,7 +83,7 @@ class ShootReviewer:
             raise
         except StatusError as invalid:
             return Reviewed(revision, change, balances, None, invalid)
-        refusal = judgement.refusal() if judgement.refusal is not None else None
+        refusal = judgement.refusal.error(write.attributes) if judgement.refusal is not None else None
         return Reviewed(revision, change, balances, judgement, refusal)
 
     async def _read(self, change: ChargedChange, write: ObjectWrite) -> tuple[int, dict[str, Snapshot]]:

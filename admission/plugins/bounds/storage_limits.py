@@ -198,7 +198,7 @@ class StorageLimits:
         transaction that stores the new object. For a dry run, this method also checks the limit itself.
         """
         limits = attributes.relied_on.get(COUNT_LIMITS)
-        if not isinstance(limits, CountLimits):
+        if limits is None:
             prefix = resource_prefix(attributes.resource.plural, attributes.namespace)
             limits = CountLimits((), prefix, self._count)
         limits = replace(limits, ceiling=self._max_objects)

@@ -72,7 +72,10 @@ def too_fast(quota: QuotaRef, budget: QuotaBudget, asked: Usage, currency: str) 
 
 
 def refusal(
-    attributes: Attributes, shortages: Sequence[Shortage], objections: Sequence[str] = (), claim_bound: str = ""
+    attributes: Attributes,
+    shortages: Sequence[Shortage],
+    objections: Sequence[str] = (),
+    claim_bound: str | None = None,
 ) -> errors.StatusError:
     """Builds the 403 error for a refused request.
 

@@ -15,8 +15,9 @@ They do apply if a tenant sends that report, as a Shoot's meter does.
 """
 
 from collections.abc import Iterable, Iterator, Set
-from typing import Final
+from typing import Final, Literal
 
+from admission.attributes import FactKey
 from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import Usage, metrics_in
 from apis.garden.v1beta1.common.metric_names import count_names, is_fixed_name
@@ -25,7 +26,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import WORTH_A_RETRY
 MAX_PER_NAMESPACE: Final = 128
 MAX_PER_QUOTA: Final = 1024
 
-REPORTED_BY_TENANT: Final = "reported by tenant"
+REPORTED_BY_TENANT: Final = FactKey[Literal[True]]("reported by tenant")
 """A key in `Attributes.relied_on` that applies these maximums to a request that writes a claim's status."""
 
 
@@ -54,13 +55,13 @@ def too_many_metrics(added: Usage, own: Usage, accounts: Iterable[QuotaAccount])
                 )
 
 
-def _beyond(most: int, used: Usage, names: Set[str]) -> str:
+def _beyond(most: int, used: Usage, names: Set[str]) -> str | None:
     """Checks whether adding `names` to `used` would bring the number of metric names above `most`.
 
-    If so, returns one of the new names, for use in the error message. Otherwise, returns an empty string.
+    If so, returns one of the new names, for use in the error message. Otherwise, returns None.
     """
     if names <= used.keys():
-        return ""
+        return None
     known = metrics_in(used)
     new = names - known
-    return min(new) if new and count_names(known | new) > most else ""
+    return min(new) if new and count_names(known | new) > most else None

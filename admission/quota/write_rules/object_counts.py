@@ -23,7 +23,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from admission.attributes import Attributes
+from admission.attributes import Attributes, FactKey
 from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers.balances import Balances
 from admission.quota.write_rules.change import Change, ObjectChange
@@ -35,9 +35,6 @@ from apis.meta.storage.record import NO_HEADER
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.quantity import nanos_of
 from apis.meta.values import Object, valueclass
-
-COUNT_LIMITS: Final = "count limits"
-"""The key in `Attributes.relied_on` for the `CountLimits` that apply to a create request."""
 
 Count = Callable[[str], Awaitable[int]]
 """A function that counts the stored objects under a key prefix with a linearizable read. It may raise Unavailable."""
@@ -106,6 +103,10 @@ class CountLimits:
                 f"{self.ceiling}: delete some, or ask an administrator to raise "
                 "--max-objects-per-namespace"
             )
+
+
+COUNT_LIMITS: Final = FactKey[CountLimits]("count limits")
+"""The key in `Attributes.relied_on` for the limits that apply to a create request."""
 
 
 class CountedCreate:
