@@ -174,6 +174,25 @@ def test_a_stale_window_asks_to_sign_in_and_does_not_disturb_another(sso, secret
         browser.sees("alice@example.com", "header")
 
 
+@pytest.mark.exhaustive
+def test_a_copied_cookie_that_renews_itself_ends_with_the_providers_session(cluster, sso, secret, browser) -> None:
+    with sso.proxy(secret | {"OAUTH2_PROXY_CLIENT_ID": "short-day"}, "--cookie-refresh=4s"):
+        browser.open(sso.url + HOME)
+        sign_in(browser)
+        copied = {cookie["name"]: cookie["value"] for cookie in browser.driver.get_cookies()}
+        browser.press("Sign out")
+        issued = len(sso.issued_tokens())
+
+        def is_rejected() -> bool:
+            answer = fetch("GET", f"{sso.url}/oauth2/auth", cookies=copied)
+            copied.update({cookie.name: cookie.value for cookie in answer.cookies})
+            return answer.status_code == 401
+
+        cluster.wait(is_rejected, seconds=400)
+
+        assert len(sso.issued_tokens()) > issued
+
+
 def test_the_strict_client_really_rejects_the_scope_groups(sso, secret, browser) -> None:
     with sso.proxy(secret | {"OAUTH2_PROXY_SCOPE": "openid email groups"}):
         browser.open(sso.url)

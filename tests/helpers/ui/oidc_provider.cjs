@@ -30,7 +30,10 @@ import(require.resolve("oidc-provider")).then(({ default: Provider }) => {
     findAccount: () => ({ accountId, claims: () => ({ sub: accountId, email: accountId, email_verified: true, groups: ["vision"] }) }),
     issueRefreshToken: () => true,
     jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
-    ttl: { IdToken: (_context, _token, client) => settings.lifetimes[client.clientId] },
+    ttl: {
+      IdToken: (_context, _token, client) => settings.lifetimes[client.clientId],
+      Grant: (_context, grant) => settings.sessions[grant.clientId],
+    },
   });
   provider.on("grant.success", ({ body }) => appendFileSync(settings.tokens, `${body.id_token}\n`));
   const serve = provider.callback();
