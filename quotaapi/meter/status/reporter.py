@@ -166,7 +166,8 @@ class Reporter:
                     continue
                 elif readiness.reason == NOT_WATCHING and self.is_catching_up():
                     continue  # If no other replica is working, the server notices the missing heartbeats.
-                if readiness != self._last or instant >= quiet_until:
+                # A new message alone can wait. One that names the namespaces of a backlog changes in every round.
+                if self._last is None or readiness.reason != self._last.reason or instant >= quiet_until:
                     self._last = readiness
                     quiet_until = instant + QUIET_SECONDS
                     entry = await self._entry(readiness)

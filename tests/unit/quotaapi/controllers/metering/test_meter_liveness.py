@@ -12,6 +12,7 @@ import pytest_asyncio
 from admission.enforcement.condition import judge
 from admission.enforcement.heartbeats import Progress, Sender
 from admission.quota.history.spending_history import KEPT_DAYS
+from admission.quota.model.selection import Selectors
 from apis.garden.storage_keys import GAPS, HEARTBEATS, RETIRED_HEARTBEATS, object_key
 from apis.garden.v1beta1.metering.heartbeat import ALL_NAMESPACES, INTERVAL_SECONDS
 from apis.garden.v1beta1.metering.meter_status import ready_condition
@@ -386,3 +387,18 @@ async def test_a_cluster_without_a_known_uid_has_a_gap_as_soon_as_it_is_created_
 
     await world.have(a_metered_cluster())
     assert await gaps(world) == [a_gap(0)]
+
+
+async def test_only_changed_namespaces_are_matched_again_while_a_backlog_shrinks(world: World) -> None:
+    async def uncounted_in_sales(**teams: str) -> set[str]:
+        namespaces = [{"name": name, "labels": {"team": team}} for name, team in teams.items()]
+        await report(world, reason="NotCharged", uncountedNamespaces=namespaces)
+        metering = await world.registry.sources.metered.metering()
+        return set(metering.uncounted_by_quota[object_key("quotas", "platform", "sales")])
+
+    assert await uncounted_in_sales(counted="shop", waiting="shop", moved="lab") == {"counted", "waiting"}
+
+    with patch.object(Selectors, "matching", autospec=True, side_effect=Selectors.matching) as matching:
+        assert await uncounted_in_sales(waiting="shop", moved="shop") == {"waiting", "moved"}
+
+    assert matching.call_count == 1
