@@ -83,8 +83,7 @@ class ShootReviewer:
             raise
         except StatusError as invalid:
             return Reviewed(revision, change, balances, None, invalid)
-        refusal = judgement.refusal.error(write.attributes) if judgement.refusal is not None else None
-        return Reviewed(revision, change, balances, judgement, refusal)
+        return Reviewed(revision, change, balances, judgement, judgement.error(write.attributes))
 
     async def _read(self, change: ChargedChange, write: ObjectWrite) -> tuple[int, dict[str, Snapshot]]:
         known: dict[str, Snapshot] = {}

@@ -107,22 +107,13 @@ class BatchProcessor:
         clock = asyncio.get_running_loop().time
         began = clock()
         deadline = began + self._timeout
-        keys = [*batch.keys, *idle_spending_keys(batch.keys)]
         for attempt in itertools.count():
             if attempt > self._retries:
                 if clock() > deadline:
                     break
                 await self._turns.ask(batch.keys, began)
                 await asyncio.sleep(self._pause_seconds())
-            snapshots = dict(await self._transactor.newest(keys))
-            self._requeue_changed(batch, snapshots)
-            if not batch.waiters:
-                return
-            counts = await count_objects(waiter.change for waiter in batch.waiters)
-            balances, faults = self._evaluate(batch, snapshots, counts)
-            if await self._fail_faulty(batch, faults, snapshots) and (
-                not batch.waiters or await self._commit(batch, balances)
-            ):
+            if await self._attempt(batch):
                 return
             await self._return_stale(batch)
         raise errors.timeout(
@@ -132,6 +123,23 @@ class BatchProcessor:
     async def offer_turn(self, batch: Batch) -> None:
         """Lets another replica write the ledgers of a decided batch, if it competes for them (`replica_turns`)."""
         await self._turns.offer(batch.ledger_revisions, self._commit_seconds)
+
+    async def _attempt(self, batch: Batch) -> bool:
+        """Reads, evaluates and commits the batch once. Returns False if the values that it read were outdated."""
+        snapshots = dict(await self._transactor.newest([*batch.keys, *idle_spending_keys(batch.keys)]))
+        self._requeue_changed(batch, snapshots)
+        if not batch.waiters:
+            return True
+        counts = await count_objects(waiter.change for waiter in batch.waiters)
+        balances, faults = self._evaluate(batch, snapshots, counts)
+        if faults:
+            revisions = {key: snapshot.mod_revision for key, snapshot in snapshots.items()}
+            if not await self._transactor.confirm(revisions):
+                return False
+            self._fail_faulty(batch, faults)
+        if not batch.waiters:
+            return True
+        return await self._commit(batch, balances)
 
     async def _commit(self, batch: Batch, balances: Balances) -> bool:
         """Commits the admitted changes, and reports the outcome to each request in the batch.
@@ -187,7 +195,7 @@ class BatchProcessor:
 
         If a change fails unexpectedly, it may have been partly applied. So the evaluation starts over and
         leaves that change out. Such a failure has two possible causes. A ledger may be corrupt, or this
-        replica may have seen another replica's write for one key but not yet for another. `_fail_faulty` asks
+        replica may have seen another replica's write for one key but not yet for another. The caller asks
         the store to find out which it is.
         """
         for waiter in batch.waiters:
@@ -214,24 +222,13 @@ class BatchProcessor:
             else:
                 return balances, faults
 
-    async def _fail_faulty(
-        self, batch: Batch, faults: Mapping[Waiter, Exception], snapshots: Mapping[str, Snapshot]
-    ) -> bool:
-        """Fails the requests whose changes raised unexpected errors.
-
-        It first confirms that the batch has read current values. If they were outdated, it fails no request
-        and returns False. Otherwise, it returns True.
-        """
-        if not faults:
-            return True
-        seen = {key: snapshot.mod_revision for key, snapshot in snapshots.items()}
-        if not await self._transactor.confirm(seen):
-            return False
+    @staticmethod
+    def _fail_faulty(batch: Batch, faults: Mapping[Waiter, Exception]) -> None:
+        """Fails the requests whose changes raised unexpected errors, and removes them from the batch."""
         for waiter, fault in faults.items():
             log.error("cannot account for %s", waiter.change.key, exc_info=fault)
             waiter.fail(fault)
         batch.waiters = [waiter for waiter in batch.waiters if waiter not in faults]
-        return True
 
     def _settle(self, batch: Batch, committed: Committed | None) -> None:
         _BATCHES.inc()

@@ -73,11 +73,11 @@ It returns a `Commit` function that stores the change, or raises StatusError if 
 """
 
 
-class _Overtaken(Exception):
+class _ChangedInCache(Exception):
     """Raised when this process has seen a newer version of the object since the attempt began."""
 
 
-class _Outdated(Exception):
+class _ChangedInEtcd(Exception):
     """Raised when etcd turns out to have a version of the object that the attempt didn't know about."""
 
 
@@ -94,9 +94,9 @@ async def guaranteed_update(store: StoreOptions, namespace: str, name: str, admi
         try:
             async with update.turn():
                 return await update.attempt()
-        except _Outdated:
+        except _ChangedInEtcd:
             conflicts += 1
-        except _Overtaken:
+        except _ChangedInCache:
             # This is routine for a popular object and costs etcd nothing, so only the time is limited.
             if time.monotonic() >= update.deadline:
                 break
@@ -121,7 +121,7 @@ class _Update(Generic[T]):
         return self._store.retries.setdefault(self._key, asyncio.Lock())
 
     async def attempt(self) -> T | None:
-        """Goes through the four steps once. Raises _Overtaken or _Outdated if they have to be repeated."""
+        """Goes through the four steps once. Raises _ChangedInCache or _ChangedInEtcd if they have to be repeated."""
         store = self._store
         record = await store.newest(self._key)
         if record is None:
@@ -131,7 +131,7 @@ class _Update(Generic[T]):
         async with store.transactor.lock_object(self._key):
             newest = await store.newest(self._key)
             if newest is None or not await _is_unchanged(store, record, newest):
-                raise _Overtaken
+                raise _ChangedInCache
             return await _commit(store, commit, newest, self.deadline)
 
     async def _confirm_missing(self) -> None:
@@ -141,9 +141,9 @@ class _Update(Generic[T]):
         # Without the lock, this process could create and delete the object during every check.
         async with store.transactor.lock_object(self._key):
             if await store.newest(self._key) is not None:
-                raise _Overtaken
+                raise _ChangedInCache
             if not await store.is_current(self._key, None):
-                raise _Outdated
+                raise _ChangedInEtcd
 
     async def _run_admission(self, record: Record) -> Commit[T]:
         store = self._store
@@ -156,7 +156,7 @@ class _Update(Generic[T]):
             # Just after etcd is restored from a backup, the cached record can take precedence over the
             # one that was just read.
             self._has_read_from_etcd = await store.newest(self._key) is not record
-            raise _Outdated from None
+            raise _ChangedInEtcd from None
         self._times_admitted += 1
         return commit
 
@@ -166,7 +166,7 @@ async def _commit(store: StoreOptions, commit: Commit[T], record: Record, deadli
 
     The commit can conflict with a change by another replica. If that replica changed only the usage in the
     object's status, the commit is retried until the deadline. After any other conflict, or once the deadline
-    has passed, this raises _Outdated, and the caller has to run admission again.
+    has passed, this raises _ChangedInEtcd, and the caller has to run admission again.
     """
     while True:
         with suppress(TransactionConflict):
@@ -174,9 +174,9 @@ async def _commit(store: StoreOptions, commit: Commit[T], record: Record, deadli
                 return written
         newest = await store.newest(record.key)
         if newest is None or newest.mod_revision <= record.mod_revision:
-            raise _Outdated
+            raise _ChangedInEtcd
         if time.monotonic() > deadline or not await _is_unchanged(store, record, newest):
-            raise _Outdated
+            raise _ChangedInEtcd
         record = newest
 
 
