@@ -11,23 +11,33 @@ from importlib import import_module
 from quotaapi import __version__
 from quotaapi.cli.parser import GC_THRESHOLDS, CommandParser
 
-_COMMANDS = {
-    "demo": "try quotaapi on a temporary server with sample data and the web UI",
-    "observe": "see what your cluster uses, without changing anything in it",
-    "serve": "run the API server",
-    "meter": "count a cluster's pods and other objects against quotas",
-    "join": "add another cluster to this installation, and print its Helm values",
-    "ui": "serve the web UI",
-    "doctor": "check an installation in a cluster, and say how to fix its problems",
-    "verify": "check that the recorded usage is correct at every revision in etcd's history",
-    "backup": "save a snapshot of etcd to a file",
-    "restore": "create a data directory from a backup",
-    "export": "write all data to a portable file",
-    "import": "load an exported file into an empty store",
-    "register": "register this server with a cluster",
-    "unregister": "remove the registration from the cluster",
-    "install-meters": "create or update the built-in Meters, as the Helm chart does",
-    "version": "print the version",
+COMMAND_GROUPS = {
+    "Getting Started Commands": {
+        "demo": "try quotaapi on a temporary server with sample data",
+        "observe": "see what your cluster uses, without changing anything in it",
+    },
+    "Component Commands": {
+        "serve": "run the API server",
+        "meter": "count a cluster's pods and other objects against quotas",
+        "ui": "serve the web UI",
+    },
+    "Cluster Management Commands": {
+        "register": "register a server with a cluster, without Helm",
+        "unregister": "remove the registration from the cluster",
+        "install-meters": "create or update the built-in Meters",
+        "join": "add a member cluster, and print its Helm values",
+    },
+    "Diagnostic Commands": {
+        "doctor": "check an installation, and say how to fix its problems",
+        "verify": "check the recorded usage at every revision in etcd's history",
+    },
+    "Data Commands": {
+        "backup": "save a snapshot of etcd to a file",
+        "restore": "create a data directory from a backup",
+        "export": "write all data to a portable file",
+        "import": "load an exported file into an empty store",
+    },
+    "Other Commands": {"options": "list the connection flags", "version": "print the version"},
 }
 _MODULES = {
     "demo": "demo.command",
@@ -55,18 +65,27 @@ def main(argv: Sequence[str] | None = None) -> int:
         # it. The servers replace this handler with their own later.
         signal.signal(signal.SIGTERM, lambda signum, _frame: os._exit(128 + signum))
     parser = CommandParser(
-        "quotaapi", description="Quotas and budgets for Kubernetes that span namespaces and clusters."
+        "quotaapi",
+        description="Quotas and budgets for Kubernetes that span namespaces and clusters.",
+        commands=COMMAND_GROUPS,
+        usage="COMMAND [options]",
+        epilog='Use "quotaapi COMMAND --help" for more information about a command.\n'
+        'Use "kubectl quota" to view quotas, usage and the bill.',
     )
-    commands = "\n".join(f"  {name:15} {text}" for name, text in _COMMANDS.items())
-    parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.epilog = f"commands:\n{commands}\n\nUse `quotaapi COMMAND --help` for more information about a command."
-    parser.add_argument("command", choices=tuple(_COMMANDS), metavar="COMMAND")
+    names = [name for group in COMMAND_GROUPS.values() for name in group]
+    parser.add_argument("command", choices=names, metavar="COMMAND")
     parser.add_argument("arguments", nargs=argparse.REMAINDER, metavar="...")
     if not (sys.argv[1:] if argv is None else argv):
         parser.print_help(sys.stderr)
         return 2
     parsed = parser.parse_args(argv)
+    if parsed.command == "options":
+        from quotaapi.cli.connection_flags import print_connection_flags
+
+        print_connection_flags()
+        return 0
     if parsed.command == "version":
+        CommandParser("quotaapi version", description="Print the version.").parse_args(parsed.arguments)
         print(__version__)  # noqa: T201 -- the command's output
         return 0
     try:

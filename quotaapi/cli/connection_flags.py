@@ -53,18 +53,29 @@ class _Unsupported(argparse.Action):
         parser.error(f"{flag} is not supported: {self.const}")
 
 
-def add_connection_flags(parser: CommandParser, *, again: bool = False, listed: bool = True) -> None:
-    """Adds kubectl's connection flags to a parser. They only appear in the help if `listed` is true.
+def print_connection_flags() -> None:
+    """Prints the output of `quotaapi options`."""
+    about = "These flags choose a cluster and a user, as in kubectl. A command's help says whether it accepts them."
+    parser = CommandParser("quotaapi", description=about, usage="COMMAND [options]")
+    add_connection_flags(parser, listed=True)
+    parser.print_help()
+
+
+def add_connection_flags(
+    parser: CommandParser, program: str = "quotaapi", *, again: bool = False, listed: bool = False
+) -> None:
+    """Adds kubectl's connection flags to a parser. Unless they are `listed`, its help points to `PROGRAM options`.
 
     Set `again` if `parser` is for a subcommand, and its parent parser already has these flags. Users can then
     put the flags either before or after the subcommand.
     """
-    add_to_section = parser.add_section("connection options, as in kubectl")
+    if not listed:
+        parser.epilog = f'Use "{program} options" for the connection flags, such as --context.'
     unset = argparse.SUPPRESS
 
     def add(*flags: str, about: str = "", **options: Any) -> None:
         options.setdefault("action", "store")  # The last value wins, so that users can override an alias.
-        add_to_section(*flags, default=unset, help=about if about and listed else unset, **options)
+        parser.add_argument(*flags, default=unset, help=about if about and listed else unset, **options)
 
     for name, (metavar, about) in _FLAGS.items():
         flags = ("-s", "--server") if name == "server" else (f"--{name}",)

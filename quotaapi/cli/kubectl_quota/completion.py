@@ -82,7 +82,7 @@ def slot_after(before: Sequence[str], typed: str) -> Slot:
     if awaited:
         return awaited
     if typed.startswith("-"):
-        return Slot(list(flags))
+        return Slot([*flags, "--help"])
     if not command:
         return Slot([f"{name}\t{about}" for name, about in COMMANDS.items()])
     return Slot(metavar="" if arguments else _POSITIONAL.get(command, ""))

@@ -16,7 +16,7 @@ from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, Groupin
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.types.selectors import LabelSelector
 from quotaapi.cli.connection_flags import add_connection_flags
-from quotaapi.cli.kubectl_quota.help import COMMANDS, OVERVIEW, description
+from quotaapi.cli.kubectl_quota.help import COMMAND_GROUPS, COMMANDS, EXAMPLES, OVERVIEW, OVERVIEW_EXAMPLES
 from quotaapi.cli.parser import CommandParser, StoreOnce, non_negative, positive
 from quotaapi.cli.suggestion_flags import add_suggestion_flags
 from quotaapi.console.plugin.output.words import parse_time
@@ -28,11 +28,19 @@ _SELECTING: Final = ("show", "top", "expiring", "requests", "report")
 _LISTS: Final = (*_SELECTING, "refusals")
 """The commands that print lists, and therefore support `--all-namespaces`."""
 
+PROGRAM: Final = "kubectl quota"
 QUOTA: Final = "NAMESPACE/NAME"
 AMOUNT: Final = "METRIC=AMOUNT"
 BILL_GROUP: Final = "GROUPING"
 USAGE_GROUP: Final = "GROUP"
 _DATE: Final = "a date such as 2027-03-31 (the end of that day in UTC), or an RFC 3339 time"
+_NAMESPACE_HELP: Final = {
+    "correct": "the namespace to credit or charge",
+    "suggest": "the namespace of the suggested quotas; defaults to that of your context",
+    # The flag has no effect here, but an alias may pass it to every command.
+    "options": argparse.SUPPRESS,
+    "version": argparse.SUPPRESS,
+}
 
 
 def parse(argv: Sequence[str] | None) -> argparse.Namespace:
@@ -45,26 +53,38 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
     * `-o wide` sets `wide`, and leaves `output` empty.
     """
     parser, commands = parsers()
-    options = parser.parse_args(argv)
+    options, unknown = parser.parse_known_args(argv)
+    command = commands[options.command]
     if options.command == "options":
-        commands["options"].print_help()
+        command.print_help()
         parser.exit()
+    if unknown:
+        command.error(f"unrecognized arguments: {' '.join(unknown)}")
     if "name" in options:
         namespace, options.name = options.name
         if namespace:
             options.namespace = namespace
             options.all_namespaces = False
     if fault := _fault(options):
-        parser.error(fault)
+        command.error(fault)
     options.quota = options.quota or options.selector
     options.wide = options.output == "wide"
     options.output = "" if options.wide else options.output
     return options
 
 
+def _formats(command: str) -> tuple[str, ...]:
+    """Returns the values of `-o` for a command, or all of them if the command isn't known yet."""
+    if command in ("", "report"):
+        return ("wide", "json", "yaml", "csv", "focus")
+    if command in _LISTS:
+        return ("wide", "json", "yaml")
+    return () if command in ("options", "version") else ("json", "yaml")
+
+
 def _fault(options: argparse.Namespace) -> str:
-    if options.output in ("csv", "focus") and options.command != "report":
-        return f"-o {options.output} only works with report"
+    if options.output and options.output not in _formats(options.command):
+        return f"-o {options.output} doesn't work with {options.command}"
     if options.output == "focus" and options.by not in (BY_NAMESPACE, BY_ITEM):
         return "-o focus has one row for each namespace, day and line item: leave out --by"
     if options.command == "report" and options.currency and options.output != "focus":
@@ -93,17 +113,13 @@ def _repeated_amount(options: argparse.Namespace) -> str:
 
 def parsers() -> tuple[CommandParser, Mapping[str, CommandParser]]:
     """Returns the plugin's top-level parser, and the parser of each subcommand by name."""
-    # Suppress the usage line, in which argparse would list all flags.
-    layout: Any = {
-        "usage": argparse.SUPPRESS,
-        "formatter_class": argparse.RawDescriptionHelpFormatter,
-        "epilog": "Use `kubectl quota options` for the connection flags, which all commands accept.",
-    }
-    parser = CommandParser("kubectl quota", description=OVERVIEW, **layout)
-    added = parser.add_subparsers(dest="command", metavar="COMMAND", title="commands", prog=parser.prog)
+    parser = CommandParser(
+        PROGRAM, description=OVERVIEW, examples=OVERVIEW_EXAMPLES, commands=COMMAND_GROUPS, usage="[COMMAND] [options]"
+    )
+    added = parser.add_subparsers(dest="command", metavar="COMMAND", prog=PROGRAM)
     parser.set_defaults(command="show", quota=None, which=None)
     commands = {
-        name: added.add_parser(name, help=about, description=description(name), **layout)
+        name: added.add_parser(name, description=f"{about}.", examples=EXAMPLES.get(name))
         for name, about in COMMANDS.items()
     }
     for command in (parser, *commands.values()):
@@ -127,9 +143,11 @@ def parsers() -> tuple[CommandParser, Mapping[str, CommandParser]]:
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
     add_suggestion_flags(commands["suggest"])
     _add_why_flags(commands["why"])
+    commands["options"].prog = PROGRAM
+    commands["options"].usage = parser.usage
     for name, command in commands.items():
         add_common(command, name)
-    commands["options"].epilog = None
+    parser.epilog = f'Use "{PROGRAM} COMMAND --help" for more information about a command.\n{parser.epilog}'
     return parser, commands
 
 
@@ -139,20 +157,15 @@ def add_common(parser: CommandParser, command: str = "") -> None:
     Call this for the top-level parser, and again for the parser of each subcommand. Users can then put the
     flags before or after the subcommand.
     """
-    add_to_section = parser.add_section("common options")
 
     def add(*flags: str, unset: object, **options: Any) -> None:
-        add_to_section(*flags, default=argparse.SUPPRESS if command else unset, **options)
+        parser.add_argument(*flags, default=argparse.SUPPRESS if command else unset, **options)
 
-    add("-n", "--namespace", unset=None, metavar="NAMESPACE", help="the namespace; defaults to that of your context")
-    add(
-        "-o",
-        "--output",
-        action="store",
-        unset="",
-        choices=("wide", "json", "yaml", "csv", "focus"),
-        help="wide shows all columns; csv and focus are for report",
-    )
+    about = _NAMESPACE_HELP.get(command, "the namespace; defaults to that of your context")
+    add("-n", "--namespace", unset=None, metavar="NAMESPACE", help=about)
+    if formats := _formats(command):
+        about = "the output format; wide shows all columns" if "wide" in formats else "the output format"
+        add("-o", "--output", action="store", unset="", choices=formats, help=about)
     if not command or command in _LISTS:
         add("-A", "--all-namespaces", unset=False, action="store_true", help="look in all namespaces")
         add("--no-headers", unset=False, action="store_true", help="print tables without headings")
@@ -164,12 +177,13 @@ def add_common(parser: CommandParser, command: str = "") -> None:
             type=_selector,
             help="include only the quotas that match this label selector",
         )
-    add_connection_flags(parser, again=bool(command), listed=command == "options")
+    add_connection_flags(parser, PROGRAM, again=bool(command), listed=command == "options")
 
 
 def _add_why_flags(why: CommandParser) -> None:
+    why.usage = "(TYPE/NAME | -f FILE) [options]"
     add = why.add_alternatives(required=True)
-    add("stored", nargs="?", type=_typed_name, metavar="TYPE/NAME", help="a workload in the cluster, such as job/train")
+    add("stored", nargs="?", type=_typed_name, metavar="TYPE/NAME")
     add(
         "-f",
         "--filename",
@@ -225,6 +239,7 @@ def _add_bill_flags(report: CommandParser) -> None:
 
 
 def _add_correction_flags(correct: CommandParser) -> None:
+    correct.usage = f"(-n NAMESPACE --date DATE --metric {AMOUNT} | --undo NAME) --reason TEXT [options]"
     add = correct.add_argument
     add("--date", type=_day_or_month, metavar="DATE", help="the day (YYYY-MM-DD) or month (YYYY-MM) that was wrong")
     add(

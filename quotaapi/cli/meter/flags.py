@@ -28,10 +28,15 @@ _MAX_EXCLUSIONS = MAX_EXCLUDED - 3
 Three namespaces are always excluded as well: kube-system, the meter's namespace and the server's namespace.
 """
 
+_EXAMPLES = {
+    "--listen 0.0.0.0:8444 --url https://meter.example.com:8444": "Meter a cluster from outside",
+    "--try meter.yaml pod.yaml": "Show what a Meter would count for a pod",
+}
+
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
     """Parses and validates the command line, or exits with code 2."""
-    parser = CommandParser("quotaapi meter", description=_ABOUT)
+    parser = CommandParser("quotaapi meter", description=_ABOUT, examples=_EXAMPLES)
     for add in (_add_what, _add_webhook, _add_process):
         add(parser)
     options = parser.parse_args(arguments)
@@ -118,7 +123,7 @@ def _add_what(parser: CommandParser) -> None:
         help="deactivate Kueue's Workloads while their budget is spent. The Helm value meter.kueue "
         "sets this flag, and installs the role and the webhook that it needs",
     )
-    mode = parser.add_mutually_exclusive_group().add_argument
+    mode = parser.add_alternatives()
     mode(
         "--observe",
         action="store_true",
@@ -143,9 +148,9 @@ def _add_what(parser: CommandParser) -> None:
 
 
 def _add_webhook(parser: CommandParser) -> None:
-    group = parser.add_argument_group("webhook options")
-    add = group.add_argument
-    reached = group.add_mutually_exclusive_group().add_argument
+    section = "Webhook Options"
+    add = parser.add_section(section)
+    reached = parser.add_alternatives(section)
     add(
         "--listen",
         type=address,
@@ -192,7 +197,7 @@ def _add_webhook(parser: CommandParser) -> None:
 
 
 def _add_process(parser: CommandParser) -> None:
-    add = parser.add_argument_group("process options").add_argument
+    add = parser.add_section("Process Options")
     add(
         "--shutdown-delay",
         type=duration,

@@ -137,9 +137,9 @@ def test_a_warning_about_a_limit_on_cost_names_the_currency(server: ServerProces
 def test_each_help_begins_with_examples_that_parse(quota: Run, command: str) -> None:
     shown = quota(f"{command} --help")
 
-    assert shown.splitlines()[2] == "examples:"
+    assert shown.splitlines()[2] == "Examples:"
     assert ("--kubeconfig" in shown) == (command == "options")
-    for example in re.findall("^ kubectl quota (.*)", shown, re.MULTILINE):
+    for example in re.findall("^ kubectl quota (.*)", shown.partition("Usage:")[0], re.MULTILINE):
         parse(shlex.split(example))
 
 

@@ -71,9 +71,9 @@ def test_help_describes_what_the_command_does(capsys, command) -> None:
     with pytest.raises(SystemExit):
         run(command, ["--help"])
 
-    about, _options = capsys.readouterr().out.split("options:")
+    about, rest = capsys.readouterr().out.split("Examples:")
     assert "`quotaapi unregister`." not in about
-    assert f"usage: quotaapi {command}" in about
+    assert f"Usage:\n  quotaapi {command}" in rest
     assert mentions(about, "Delete") is (command == "unregister")
 
 

@@ -171,14 +171,14 @@ def test_completion_offers_what_may_follow_and_never_complains(words, expected, 
 
 def test_completion_offers_the_same_flags_as_the_help() -> None:
     def flags_in(text: str) -> set[str]:
-        return set(re.findall(r"^  (?:-\w(?: \S+)?, )?(--[\w-]+)", text, re.MULTILINE))
+        return set(re.findall(r"^    (?:-\w, )?(--[\w-]+)", text, re.MULTILINE))
 
     _, commands = parsers()
     connection = flags_in(commands["options"].format_help())
 
     for name, command in commands.items():
         offered = {word for word in slot_after([name], "-").words if word.startswith("--")}
-        assert offered == flags_in(command.format_help()) | connection
+        assert offered == flags_in(command.format_help()) | connection | {"--help"}
 
 
 @pytest.mark.parametrize("command", ["top", "report", "suggest"])
