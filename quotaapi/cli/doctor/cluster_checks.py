@@ -43,7 +43,7 @@ def _own_cluster(state: ClusterState) -> Iterator[Finding]:
     name = state.cluster_name
     own = next((cluster for cluster in state.clusters if _name(cluster) == name), None)
     if name and (why := obstacle(own, name, state.cluster_uid)):
-        is_missing = own is None and METER in state.workloads
+        is_missing = own is None and METER in state.workloads and not state.is_manual
         remedy = "Run `helm upgrade` to create it." if is_missing else "See docs/reference/clusters.md."
         yield error(hub.NOT_JOINED, f"Nothing is metered in this cluster, because {why}", remedy)
 

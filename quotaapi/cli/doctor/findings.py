@@ -45,5 +45,7 @@ def skipped(why: str) -> Finding:
 NEEDS_API: Final = skipped("The API is unavailable.")
 NEEDS_WEBHOOK: Final = skipped("The webhook isn't active.")
 
+MANUAL_METER_GUIDE: Final = 'docs/tasks/register.md, "Count pods"'
+
 TAKING_EFFECT: Final = "MeterTakingEffect"
 """The reason of the warning about Meters that will soon be ready without any help."""

@@ -75,7 +75,10 @@ def _crowding(state: ClusterState, component: str, pods: list[Object]) -> Iterat
     yield warning(
         "SharedNode",
         f"The pods {some_names(crowded)} share the node {busiest}. If it fails, quotaapi is down.",
-        'Set the Helm value separateNodes=true. See docs/tasks/chart.md, "Spread the pods across nodes".',
+        state.advice(
+            helm='Set the Helm value separateNodes=true. See docs/tasks/chart.md, "Spread the pods across nodes".',
+            manual="Spread them across nodes with a podAntiAffinity.",
+        ),
     )
 
 

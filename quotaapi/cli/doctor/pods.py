@@ -10,7 +10,7 @@ from apis.meta.unstructured import dict_at, find_condition, is_terminating, list
 from apis.meta.values import Object
 from quotaapi.cli.doctor.findings import Finding, Severity, error
 from quotaapi.cli.doctor.state import ETCD, ClusterState
-from quotaapi.cli.register.objects import NAME
+from quotaapi.cli.register.objects import NAME, SERVING_SECRET
 
 UNREADY: Final = "PodNotReady"
 CRASHING: Final = "PodCrashing"
@@ -19,7 +19,7 @@ VOLUME_LOST: Final = "VolumeLost"
 NO_STORAGE_CLASS: Final = "NoStorageClass"
 
 _IMAGE_FAILURES: Final = ("ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
-_GENERATED_SECRETS: Final = (ETCD, f"{NAME}-serving")
+_GENERATED_SECRETS: Final = (ETCD, SERVING_SECRET)
 _QUOTED_CHARACTERS: Final = 600
 
 
@@ -75,27 +75,37 @@ def first_cause(state: ClusterState, pods: Sequence[Object]) -> Finding:
 def obstacles(state: ClusterState, pod: Object) -> Iterator[Finding]:
     """Yields whatever keeps a pod from starting, with causes before their effects."""
     name = pod["metadata"]["name"]
+    settings = _settings(state)
     if (node := state.nodes.get(node_of(pod))) and not is_node_ready(node):
         yield error("OnUnreadyNode", f"The pod {name} is on the node {node_of(pod)}.", "Fix that node first.")
     yield from volume_problems(state, pod)
     scheduled = find_condition(pod.get("status"), "PodScheduled") or {}
     if scheduled.get("status") == "False":
         problem = f"The pod {name} can't be scheduled: {scheduled.get('message')}"
-        remedy = "Add, repair or uncordon a node that suits it and its volume, or correct the Helm values."
+        remedy = f"Add, repair or uncordon a node that suits it and its volume, or correct {settings}."
         yield error(UNSCHEDULABLE, problem, remedy)
     for volume in list_at(pod, "spec", "volumes"):
         secret = text_at(volume, "secret", "secretName")
         if secret and secret not in state.secrets and not volume["secret"].get("optional"):
             problem = f"The Secret {secret} doesn't exist."
-            if secret in _GENERATED_SECRETS:
+            if secret == SERVING_SECRET and state.is_manual:
+                yield error("NoSecret", problem, "Run `quotaapi register` again to issue it.")
+            elif secret in _GENERATED_SECRETS and not state.is_manual:
                 yield error("NoSecret", problem, "Issue it:", run_now(state, f"{NAME}-register"))
             else:
-                yield error("NoSecret", problem, "Create it, or correct its name in the Helm values.")
+                yield error("NoSecret", problem, f"Create it, or correct its name in {settings}.")
     for container in list_at(pod, "status", "containerStatuses"):
         if text_at(container, "state", "waiting", "reason") in _IMAGE_FAILURES:
             problem = f"The pod {name} can't pull the image {container['image']}."
-            remedy = "Correct the image or global.imagePullSecrets in the Helm values, and run `helm upgrade`."
+            remedy = state.advice(
+                helm="Correct the image or global.imagePullSecrets in the Helm values, and run `helm upgrade`.",
+                manual="Correct the image or the imagePullSecrets in the manifest.",
+            )
             yield error("NoImage", problem, remedy)
+
+
+def _settings(state: ClusterState) -> str:
+    return state.advice(helm="the Helm values", manual="the manifest")
 
 
 def claims_of(pod: object) -> list[str]:
@@ -142,10 +152,11 @@ def _failed_state(pod: object) -> Object:
 def _crash(state: ClusterState, pod: Object) -> Finding | None:
     name = pod["metadata"]["name"]
     if _failed_state(pod).get("reason") == "OOMKilled":
-        remedy = "Raise its memory limit in the Helm values. See docs/reference/sizing.md."
+        remedy = f"Raise its memory limit in {_settings(state)}. See docs/reference/sizing.md."
         return error("OutOfMemory", f"The pod {name} runs out of memory.", remedy)
     if failure := last_failure(pod):
-        remedy = "If this began with an upgrade, run `helm rollback`. Otherwise, fix what its log reports:"
+        roll_back = state.advice(helm="run `helm rollback`", manual="roll it back")
+        remedy = f"If this began with an upgrade, {roll_back}. Otherwise, fix what its log reports:"
         command = f"{state.kubectl} logs {name} --previous"
         return error(CRASHING, f"The pod {name} has crashed: {failure}", remedy, command)
     return None

@@ -1,4 +1,4 @@
-"""The two documented commands put a server behind kube-apiserver, and keep it there."""
+"""The documented commands put a server behind kube-apiserver, and keep it there."""
 
 import shlex
 import ssl
@@ -16,6 +16,7 @@ from uuid import uuid4
 import pytest
 import yaml
 
+from apis.garden.v1beta1.metering.meter import METERED_LABEL
 from apis.meta.encoding.codec import decode_json
 from quotaapi.apiserver.certificates.authorities import first_expiry
 from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
@@ -26,12 +27,13 @@ from tests.helpers.kubernetes.cluster import RealCluster, try_create
 from tests.helpers.kubernetes.environment import quotaapi, wait_until_served
 from tests.helpers.kubernetes.people import refusal, user_with_role
 from tests.helpers.network.ports import reserved_port
-from tests.helpers.objects.builders import a_binding, a_core
+from tests.helpers.objects.builders import a_binding, a_core, a_pod, a_quota
 from tests.helpers.server.process import GROUP_PATH, ROOT
 from tests.helpers.server.python_process import python
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
+GUIDE = "docs/tasks/register.md"
 EXAMPLES = ROOT / "hack/examples"
 
 
@@ -63,7 +65,7 @@ def site(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
     ):
         port = reserved_port(cluster)
         local = {"$HOST": "localhost", "::": "127.0.0.1", "8443": str(port), "cluster.data": str(data)}
-        lines = example("docs/tasks/stand-alone.md", "two-commands").splitlines()
+        lines = example(GUIDE, "two-commands").splitlines()
         register, serve = ([local.get(word, word) for word in line.split()] for line in lines)
         quotaapi(cluster, *register[1:])
         with subprocess.Popen([sys.executable, "-m", *serve], cwd=ROOT) as server:
@@ -74,19 +76,50 @@ def site(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
                 server.terminate()
 
 
-def test_a_member_creates_one_shoot_and_has_a_second_refused(site: Site) -> None:
+def test_the_examples_apply_and_a_member_has_a_second_shoot_refused(site: Site) -> None:
     cluster = site.cluster
-    cluster.apply(a_core("Namespace", "garden-trial"), a_core("Namespace", "garden-blue"))
-    account = cluster.kubectl("create", *(f"-f={path}" for path in sorted(EXAMPLES.glob("[1-4]-*"))))
-    create = partial(cluster.kubectl, "create", config=user_with_role(cluster, "garden-blue", "edit", "alice"))
+    _, *apply = shlex.split(example(GUIDE, "examples").replace("hack/examples", str(EXAMPLES)))
+    applied = cluster.kubectl(*apply, check=False).stderr.decode()
 
-    assert mentions(account.stderr.decode(), "garden-trial/trial-account", "not checked")
+    (error,) = (line for line in applied.splitlines() if not line.startswith("Warning"))
+    assert mentions(error, "exceeded quota: trial-project")
+    assert mentions(applied, "garden-trial/trial-account", "not checked")
+
+    cluster.kubectl("delete", f"-f={EXAMPLES}/5-shoot.yaml")
+    create = partial(cluster.kubectl, "create", config=user_with_role(cluster, "garden-blue", "edit", "alice"))
     assert create(f"-f={EXAMPLES}/5-shoot.yaml").stderr == b""
     assert "exceeded quota: trial-project" in refusal(create(f"-f={EXAMPLES}/6-shoot-too-large.yaml", check=False))
 
     cluster.kubectl(*shlex.split(example("docs/gardener/accounts.md", "secret-reader"))[1:])
     without_secret = a_binding(namespace="garden-blue")
     cluster.wait(lambda: b"there is no Secret" in try_create(cluster, without_secret, "--dry-run=server").stderr)
+
+
+def test_following_the_doctors_advice_gets_pods_counted(site: Site) -> None:
+    cluster = site.cluster
+    wait, doctor = (line.split()[1:] for line in example(GUIDE, "check").splitlines())
+    cluster.kubectl(*wait)
+    report = quotaapi(cluster, *doctor)
+    assert mentions(report, "quotaapi install-meters", GUIDE)
+    assert "helm" not in report.lower()
+
+    commands = example(GUIDE, "meter").replace("$HOST", "localhost").replace("0.0.0.0", "127.0.0.1")
+    install, start = map(str.split, commands.replace("8444", str(reserved_port(cluster))).splitlines())
+    quotaapi(cluster, *install[1:])
+    assert mentions(site.doctor().stdout, "quotaapi meter", GUIDE)
+
+    cluster.apply(a_core("Namespace", "shop"))
+    cluster.kubectl("label", "namespace", "shop", f"{METERED_LABEL}=true")
+    cluster.apply(a_quota(namespace="shop", scope="shared", metrics={"pods": "0"}, selects={METERED_LABEL: "true"}))
+    with subprocess.Popen([sys.executable, "-m", *start, f"--kubeconfig={cluster.admin}"], cwd=ROOT) as meter:
+        try:
+            pod = a_pod("web", "shop")
+            cluster.wait(lambda: b"exceeded quota" in try_create(cluster, pod, "--dry-run=server").stderr)
+        finally:
+            meter.terminate()
+    quotaapi(cluster, "meter", "--uninstall")
+    cluster.kubectl("delete", "meter/pods", "meteredcluster/local")
+    cluster.wait(lambda: site.doctor().returncode == 0)
 
 
 def test_the_credentials_are_private_the_servers_own_and_last_more_than_a_month(site: Site) -> None:
@@ -140,7 +173,7 @@ def test_unregistering_revokes_the_token_for_good(site: Site, tmp_path: Path) ->
     def is_revoked() -> bool:
         return b"logged in" in site.cluster.kubectl("get", "--raw=/api", config=leaked, check=False).stderr
 
-    quotaapi(site.cluster, "unregister")
+    quotaapi(site.cluster, *example(GUIDE, "unregister").split()[1:])
     site.cluster.wait(is_revoked)
     quotaapi(site.cluster, *site.register)
     wait_until_served(site.cluster)

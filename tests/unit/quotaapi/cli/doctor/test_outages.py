@@ -28,6 +28,7 @@ from tests.helpers.objects.doctor_states import (
     METERED,
     SOUND,
     VOLUMES,
+    advice_without_helm,
     claims,
     job,
     moved,
@@ -81,6 +82,7 @@ def test_an_outage_has_one_cause_and_the_switch_stays_on_until_it_is_over(outage
     assert mentions(str(cause), *facts)
     assert not any("delete" in line for line in cause.commands)
     assert (switch.reason, switch.commands) == ("EmergencySwitch", ())
+    assert "helm" not in advice_without_helm(change).lower()
 
 
 NOT_INSTALLED: Object = NO_API | {"api_service": None, "webhook_configuration": None, "store_id": "", "health": {}}
@@ -115,6 +117,7 @@ def test_a_failure_is_one_error_with_its_remedy(change: Object, facts: list[str]
 
     assert finding.severity is Severity.ERROR
     assert mentions(str(finding), *facts)
+    assert "helm" not in advice_without_helm(change).lower()
 
 
 @pytest.mark.parametrize(
