@@ -57,7 +57,7 @@ def test_the_charts_etcd_keeps_its_size(cluster: RealCluster) -> None:
     try:
         assert run_helm(cluster, install) == ""
 
-        assert run_helm(cluster, UPGRADE) == ""
+        assert run_helm(cluster, f"{UPGRADE} --set etcd.members=1") == ""
         assert "etcd.members is 1 and cannot" in run_helm(cluster, f"{UPGRADE} --set etcd.members=3")
         egress = cluster.get("networkpolicy", "quotaapi", "-n", "quotaapi")["spec"]["egress"]
         assert 16443 in [port["port"] for rule in egress for port in rule["ports"]]

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 HELM = (
     f"helm install {RELEASE} --take-ownership --set etcd.servers={{https://a:2379}}",
-    f"{UPGRADE} --set meter.enabled=false",
+    f"{UPGRADE} --set etcd.servers={{https://a:2379}} --set meter.enabled=false",
     "helm uninstall quotaapi -n quotaapi --no-hooks",
 )
 

@@ -16,7 +16,7 @@ from tests.helpers.kubernetes.cluster import RealCluster
 VALUES_FILE = "quotaapi-values.yaml"
 RELEASE = "quotaapi hack/helm-chart -n quotaapi --no-hooks"
 """Without a kubelet, the Jobs of the chart's hooks would never finish."""
-UPGRADE = f"helm upgrade {RELEASE} --reset-then-reuse-values"
+UPGRADE = f"helm upgrade {RELEASE}"
 
 
 def add_values(file: Path, text: str) -> None:
