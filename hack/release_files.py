@@ -10,6 +10,7 @@ import re
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -80,6 +81,19 @@ def copy_operator_files(output: Path) -> None:
         shutil.copy(file, output / f"meters-{file.name}")
 
 
+def build_site() -> Path:
+    """Builds the documentation's site, and returns its folder."""
+    _run(str(ROOT / "hack" / "docs"))
+    return ROOT / "build" / "site"
+
+
+def package_site(site: Path, output: Path) -> None:
+    """Writes an archive that unpacks into one folder, with the site in it."""
+    name = f"quotaapi-{__version__}-docs"
+    with tarfile.open(output / f"{name}.tar.gz", "w:gz") as archive:
+        archive.add(site, name)
+
+
 def release_sbom() -> bytes:
     """Returns a CycloneDX SBOM with the image's base and its pinned Python packages.
 
@@ -120,6 +134,7 @@ def build_release(output: Path, image: str = "quotaapi", tag: str = "") -> None:
         copy_operator_files(files)
         (files / f"quotaapi-{__version__}.cdx.json").write_bytes(release_sbom())
         build_wheel(scratch, files)
+        package_site(build_site(), files)
         (files / "SHA256SUMS").write_text(checksums(files))
         shutil.copytree(files, output, dirs_exist_ok=True)
 

@@ -47,6 +47,7 @@ jobs:
     - name: Build the files
       env:
         REGISTRY: ${{ vars.IMAGE_REGISTRY }}
+        SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}
       run: hack/release --image "$REGISTRY/${GITHUB_REPOSITORY,,}" --tag "$GITHUB_REF_NAME"
     - uses: actions/upload-artifact@v4
       with:

@@ -29,6 +29,22 @@ jobs:
     - run: .ci/run --without-node
     - run: .ci/run --without-node --exhaustive slow
 
+  # .ci/run also checks the site. This job lets reviewers download it within minutes.
+  docs:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+    - uses: actions/checkout@v4
+      with:
+        persist-credentials: false
+    - run: hack/docs
+      env:
+        SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.sha }}
+    - uses: actions/upload-artifact@v4
+      with:
+        name: site
+        path: build/site
+
   image:
     runs-on: ubuntu-latest
     timeout-minutes: 15

@@ -21,7 +21,10 @@ _ENVIRONMENT = (
     *("PATH=/usr/sbin:/usr/bin", "HOME=/root", "LANG=C.UTF-8", f"PIP_CERT={_TRUSTED}"),
     *("TTY_COMPATIBLE=1", "TERM=xterm", "COLUMNS=120"),
 )
-_NOT_IN_A_CLONE = (*(".git", ".venv", ".hypothesis", ".*_cache"), *("__pycache__", "*.egg-info", "quotaapi.data"))
+_NOT_IN_A_CLONE = (
+    *(".git", ".venv", ".hypothesis", ".*_cache"),
+    *("__pycache__", "*.egg-info", "build", "quotaapi.data"),
+)
 _ENTER = 'mount --rbind /dev "$0/dev" && mount -t proc proc "$0/proc" && exec chroot "$0" "$@"'
 
 

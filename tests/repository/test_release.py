@@ -2,7 +2,9 @@
 
 import re
 import sys
+import tarfile
 from pathlib import Path
+from unittest.mock import patch
 from zipfile import ZipFile
 
 import pytest
@@ -22,7 +24,11 @@ VERSIONS = {"version": __version__, "appVersion": __version__}
 def release(tmp_path_factory: pytest.TempPathFactory) -> Path:
     run("helm", "version")
     output = tmp_path_factory.mktemp("dist")
-    build_release(output, IMAGE)
+    # The tests must not install Sphinx.
+    site = tmp_path_factory.mktemp("site")
+    (site / "index.html").touch()
+    with patch("hack.release_files.build_site", return_value=site):
+        build_release(output, IMAGE)
     return output
 
 
@@ -75,6 +81,8 @@ def test_the_release_needs_no_clone(release: Path) -> None:
     assert "`image.digest`" in run("helm", "show", "readme", chart).stdout
     assert "usage:" in run("sh", str(release / "restore-etcd")).stderr
     assert ("Meter", "pods") in by_name((release / "meters-kubernetes.yaml").read_text())
+    with tarfile.open(release / f"quotaapi-{__version__}-docs.tar.gz") as docs:
+        assert f"quotaapi-{__version__}-docs/index.html" in docs.getnames()
 
 
 @pytest.mark.slow

@@ -1,0 +1,1 @@
+"""The settings and the navigation of the documentation's site, which `hack/docs` builds."""

@@ -1,0 +1,42 @@
+"""Sphinx's settings."""
+
+from pathlib import Path
+from typing import ClassVar
+
+from pygments.lexer import RegexLexer, bygroups, using
+from pygments.lexers.shell import BashLexer
+from pygments.token import Generic
+from sphinx.application import Sphinx
+
+from quotaapi import __version__
+
+project = "quotaapi"
+release = __version__
+extensions = ["myst_parser"]
+myst_heading_anchors = 6
+# Sphinx would turn the two hyphens of a flag into a dash.
+smartquotes = False
+
+html_theme = "furo"
+html_title = f"{project} {release}"
+html_static_path = ["static"]
+html_css_files = ["site.css"]
+html_search_scorer = str(Path(__file__).with_name("scorer.js"))
+html_copy_source = False
+html_show_copyright = False
+html_use_index = False
+
+# A command ends at the first newline that is neither escaped nor quoted. Quotes in a comment don't count.
+_COMMAND = r"""(?:\\[\s\S]|'[^']*'|"[^"]*"| #.*|.)*\n"""
+
+
+class SessionLexer(RegexLexer):
+    """Highlights commands and their output. Pygments' own lexer fails on a quoted argument with several lines."""
+
+    tokens: ClassVar = {
+        "root": [(rf"(\$ )({_COMMAND})", bygroups(Generic.Prompt, using(BashLexer))), (r".*\n", Generic.Output)]
+    }
+
+
+def setup(app: Sphinx) -> None:
+    app.add_lexer("console", SessionLexer)
