@@ -81,7 +81,7 @@ class NamespaceLedger(CountLedger):
     affect later spending. `items` is the sum of the objects' line items.
 
     The ledger is deleted once nothing is charged in the namespace, no quota selects it, and all its days have
-    been moved to the history.
+    been moved to the history. The ledger of a reused name stays while the namespace exists, for the bill's gaps.
     """
 
     def __init__(self, key: str, record: Record | None, views: ViewCache, now_millis: int) -> None:
@@ -137,7 +137,7 @@ class NamespaceLedger(CountLedger):
 
     def writes(self) -> Sequence[Write]:
         selection = self.selection
-        if selection is None or (self.books.is_empty and not (self.count or selection.quotas)):
+        if selection is None or (self.books.is_empty and not (self.count or selection.quotas or selection.is_reused)):
             return [Delete(self.key)] if self._record is not None else []
         header = Header(
             encode(self.used) or None, self.count, books=self.books.encode(), items=encode_items(self.items) or None

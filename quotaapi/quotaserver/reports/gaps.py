@@ -64,19 +64,15 @@ async def _expected_again(sources: ReportSources, retired: Sequence[Record]) -> 
 
 def _within(namespaces: Set[str] | None, gaps: Iterable[Gap]) -> Iterator[Gap]:
     for gap in gaps:
-        if namespaces is None or gap.namespace in namespaces or _is_general(gap):
+        if namespaces is None or gap.namespace in namespaces or gap.is_general:
             yield gap
         elif visible := tuple(name for name in gap.affected_namespaces if name in namespaces):
             yield gap._replace(affected_namespaces=visible)
 
 
-def _is_general(gap: Gap) -> bool:
-    return not gap.namespace and not gap.affected_namespaces
-
-
 def gap_warnings(gaps: Sequence[Gap]) -> Iterator[str]:
     """Yields a warning for each of the latest gaps. Those of all namespaces come first, so no tenant can hide them."""
-    ordered = sorted(gaps, key=lambda gap: (_is_general(gap), gap.end), reverse=True)
+    ordered = sorted(gaps, key=lambda gap: (gap.is_general, gap.end), reverse=True)
     yield from (gap.warning() for gap in ordered[:_MAX_WARNINGS])
     if len(gaps) > _MAX_WARNINGS:
         yield f"there are {len(gaps)} such gaps: to see the others, export the bill"
