@@ -112,7 +112,9 @@ def _print_rows(view: View, answers: Sequence[Headroom], applied: Sequence[RawAp
         for answer in answers
         for limit in answer.limits
     ]
-    budgets = list(map(gauges.budget_row, applied_budgets(applied)))
+    budgets = [
+        {**gauges.budget_row(budget), "Namespace": budget.namespace or "<all>"} for budget in applied_budgets(applied)
+    ]
     gauges.print_rows(view, [limits, budgets])
 
 

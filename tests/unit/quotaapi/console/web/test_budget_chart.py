@@ -22,19 +22,24 @@ AMOUNTS = st.integers(0, 10**7 * NANOS)
     now=st.datetimes(datetime(2026, 1, 1), datetime(2029, 1, 1), timezones=st.just(UTC)),  # noqa: DTZ001
     amounts=st.tuples(AMOUNTS.filter(bool), AMOUNTS, AMOUNTS),
     days=st.none() | st.lists(AMOUNTS, max_size=40),
-    namespace=st.sampled_from(["", "vision"]),
 )
 def test_the_lines_climb_from_zero_and_stay_inside_the_chart(
-    period: Period, now: datetime, amounts: tuple[int, int, int], days: list[int] | None, namespace: str
+    period: Period, now: datetime, amounts: tuple[int, int, int], days: list[int] | None
 ) -> None:
     hard, spent, rate = amounts
-    quota = cast("RawQuota", {"spec": {"budget": {"period": period.value}}})
+    quota = cast(
+        "RawQuota",
+        {
+            "metadata": {"namespace": "lab", "name": "trial"},
+            "spec": {"scope": "shared", "budget": {"period": period.value}},
+        },
+    )
     budget = AppliedBudget(
         quota, "cost", BudgetUse("cost", False, NanoHours(hard), NanoHours(spent), Nanos(rate), None), now
     )
     by_day = {now.date() - timedelta(ago): nanos for ago, nanos in enumerate(days or ())}
 
-    chart = budget_chart(budget, None if days is None else by_day, namespace)
+    chart = budget_chart(budget, None if days is None else by_day)
 
     plot = chart.plot
     for point in (point for shape in plot.shapes for point in shape.points):
@@ -45,4 +50,4 @@ def test_the_lines_climb_from_zero_and_stay_inside_the_chart(
         moments, heights = zip(*chart.spending, strict=True)
         assert (list(moments), list(heights)) == (sorted(moments), sorted(heights))
         assert chart.spending[0] == (chart.start, 0)
-        assert chart.namespace or chart.spending[-1] == (now, spent)
+        assert chart.spending[-1] == (now, spent)
