@@ -20,7 +20,7 @@ from quotaapi.console.plugin.output.view import note
 from quotaapi.console.plugin.output.words import suggestion
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.bills import BillQuery, read_bill, read_quota_bills
-from quotaapi.console.readers.quota_reader import divisible_quotas, quota_in_report
+from quotaapi.console.readers.quota_reader import divisible_quotas, quota_in_report, team_quotas
 from quotaapi.console.readers.usage_reports import UsageQuery, read_quota_usages, read_usage
 from quotaapi.console.text.names import full_name
 from quotaapi.kube.errors import Forbidden
@@ -47,6 +47,16 @@ async def departments(session: Session) -> list[QuotaRef]:
     if session.everywhere or await session.may_list_all("quotas"):
         return []
     return await divisible_quotas(session)
+
+
+async def teams(session: Session) -> list[QuotaRef]:
+    """Returns the namespace's quotas whose reports the user may read, but that they don't manage. Raises KubeError."""
+    found = []
+    for quota in await team_quotas(session):
+        listed = await if_allowed(session.items("quotas", quota.namespace, f"metadata.name={quota.name}"))
+        if listed is None and await quota_in_report(session, quota) and quota not in await departments(session):
+            found.append(quota)
+    return found
 
 
 async def chosen_quotas(session: Session, only: Choice = None) -> list[RawQuota] | None:

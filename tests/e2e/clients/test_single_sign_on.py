@@ -57,7 +57,7 @@ def add_teams(cluster: RealCluster) -> None:
             for team in ("vision", "speech")
         ),
     )
-    cluster.shell(example("docs/tasks/roles.md", "team-bill"))
+    cluster.shell(example("docs/tasks/roles.md", "team-reports"))
     cluster.kubectl("create", "rolebinding", "team", "-n", "vision-dev", "--clusterrole=edit", "--group=vision")
     cluster.kubectl("wait", "squota", "--all", "-n", "research", "--for=condition=Ready")
     cluster.apply(*(a_claim("work", {METRIC: "1", "cost": "3600"}, namespace=name, binding=None) for name in TEAMS))

@@ -1,5 +1,6 @@
 """A company with a team in two namespaces, for tests of what people with limited permissions see."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -7,6 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from apis.meta.values import Object
+from tests.helpers.documented import example
 from tests.helpers.objects.builders import a_claim, a_quota
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.ui.installation import RULES, Installation, installed
@@ -15,7 +17,7 @@ GPU = "requests.nvidia.com/gpu"
 MEMBER = "member"
 """Has the role `edit` in both namespaces of the team `vision`."""
 LEAD = "lead"
-"""A member who may also read the bill of the team's quota."""
+"""A member who may also read the reports of the team's quota."""
 DEPARTMENT_ADMIN = "head-of-research"
 
 _WORK = {
@@ -26,6 +28,9 @@ _WORK = {
     "shop": ("sales", "shop", "40"),
 }
 """Each namespace's department, team and hourly cost. All of them use four GPUs."""
+TEAM_REPORTS = [
+    f"quotas/{name}" for name in re.findall(r"sapcloud\.io/(\w+)", example("docs/tasks/roles.md", "team-reports"))
+]
 _DEPARTMENT_REPORTS = ("quotas/usage", "quotas/bill", "quotas/refusals", "quotas/requests")
 
 
@@ -41,8 +46,8 @@ def _allowed(user: str, asked: Object) -> bool:
         roles += ["department-admin"] if namespace == "research" else ["department-approver"]
     elif namespace.startswith("vision-"):
         roles += ["view", "edit"]
-    elif (user, resource, target) == (LEAD, "quotas/bill", "research/vision"):
-        return True
+    elif (user, target) == (LEAD, "research/vision"):
+        return resource in TEAM_REPORTS
     rules = (rule for role in roles for rule in RULES[f"quotaapi:{role}"])
     return any(resource in rule["resources"] and asked["verb"] in rule["verbs"] for rule in rules)
 

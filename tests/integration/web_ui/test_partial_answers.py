@@ -51,7 +51,8 @@ def test_a_link_shows_the_whole_total_or_names_the_part(site, view: str, filters
     for user, covered in COVERED.items():
         page = opened(site, user, view + filters)
         if totals(page) != totals(whole):
-            page.shows("#partial", covered)
+            sees_team = user == LEAD and "quota=" not in filters
+            page.shows("#partial", "research/vision" if sees_team else covered)
 
 
 @pytest.mark.parametrize(
@@ -86,8 +87,8 @@ def test_the_name_of_a_partial_export_says_so(site, view: str, word: str) -> Non
 @pytest.mark.parametrize("path", ["/", "/bill", "/bill?label=team=vision"])
 def test_a_team_that_may_read_its_quotas_bill_gets_a_link_to_it(site, path: str) -> None:
     page = opened(site, LEAD, path)
-    assert [text for text in page.texts("a") if text.startswith("Bill of")] == ["Bill of research/vision"]
-    assert "Bill of research/vision" not in opened(site, MEMBER, path).texts("a")
+    assert page.texts(".team b") == ["research/vision"]
+    assert not opened(site, MEMBER, path).select(".team")
 
     page.press("Bill of research/vision")
 

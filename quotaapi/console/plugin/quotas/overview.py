@@ -22,7 +22,7 @@ from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quo
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.quotas.tree import print_tree
 from quotaapi.console.plugin.refusals import mention_recent, print_urgent, read_recent
-from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, warn_of_unread
+from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, teams, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import Tree, read_trees
@@ -61,7 +61,8 @@ async def show(session: Session, view: View, only: Choice) -> None:
     warn_of_unenforced(everything)
     summaries = await read_summaries(session, quotas or ())
     trees = await read_trees(session, quotas or ()) if session.namespace else []
-    refusals = [] if only else await read_recent(session, [*_with_usage(summaries, trees), *(applied or ())])
+    own_teams = await teams(session) if applied else []
+    refusals = [] if only else await read_recent(session, [*_with_usage(summaries, trees), *(applied or ())], own_teams)
     print_urgent(session, view, refusals)
     if applied:
         await _print_namespaces(session, view, applied, bindings)
@@ -69,7 +70,9 @@ async def show(session: Session, view: View, only: Choice) -> None:
     for tree in trees:
         print_tree(view, tree)
     await print_evictions(session, view, everything)
-    mention_recent(session, view, refusals)
+    mention_recent(session, view, refusals, own_teams)
+    for team in own_teams:
+        view.remark(f"To see the whole team, use `--quota {team}` with top, refusals or report.")
     await _explain_empty_output(session, only, everything)
 
 

@@ -24,7 +24,7 @@ from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.readers.recent_refusals import RefusalSummary, recent_days, summarize
 from quotaapi.console.readers.refusals import RefusalQuery, read_refusals
 from quotaapi.console.readers.usage_reports import UsageQuery
-from quotaapi.console.text.names import full_name
+from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.models import attention
 from quotaapi.console.web.models.attention import MAX_LISTED, Item, Topic
 from quotaapi.console.web.readers.enforcement import MAX_REFUSALS, metered_clusters
@@ -99,10 +99,17 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
     """Returns the issues that need attention in the user's own namespace, given its AppliedQuotas."""
     now = visit.clock()
     expiring = await _expiring(visit, [UsageQuery(namespace=visit.home)])
+    # A team lead also sees what these quotas have refused in the team's other namespaces.
+    names = set(map(quota_name_of, applied))
+    refusals = [
+        summary
+        for summary in await _recent_refusals(visit, applied, now)
+        if summary.cause.quota in names or visit.home in summary.namespaces
+    ]
     items = (
         *attention.eviction_items(await read_evictions(visit, applied)),
         *attention.budget_items(applied_budgets(applied, now), of_one=True),
-        *attention.refusal_items(await _recent_refusals(visit, applied, now, visit.home), {}, home=visit.home),
+        *attention.refusal_items(refusals, {}, home=visit.home),
         *attention.limit_items(applied, {}, of_one=True),
         *attention.request_items(await quota_reader.requests(visit, visit.home), now, visit.currency),
         *attention.expiring_items(expiring.objects, now),
@@ -111,11 +118,9 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
     return _chosen(visit, items, expiring.cut_off)
 
 
-async def _recent_refusals(
-    visit: Visit, quotas: Sequence[RawAnyQuota], now: datetime, namespace: str = ""
-) -> list[RefusalSummary]:
+async def _recent_refusals(visit: Visit, quotas: Sequence[RawAnyQuota], now: datetime) -> list[RefusalSummary]:
     """Sums up the last day's refusals, as far as the user may read them."""
-    query = RefusalQuery(recent_days(now), namespace=namespace)
+    query = RefusalQuery(recent_days(now))
     found = await if_allowed(read_refusals(visit, query, limit=MAX_REFUSALS))
     return summarize(found.rows, quotas, now) if found else []
 

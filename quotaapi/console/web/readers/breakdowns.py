@@ -4,14 +4,13 @@ from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from typing import Generic
 
-from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.report_values import partial_note, scope_words
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.names import full_name
-from quotaapi.console.web.models.breakdowns import Filters, label_title
+from quotaapi.console.web.models.breakdowns import PERIOD_PARAMETERS, Filters, label_title
 from quotaapi.console.web.models.tables import Cell
 from quotaapi.console.web.readers import consumers
 from quotaapi.console.web.readers.consumers import ReportT
@@ -95,12 +94,23 @@ async def related_pages(visit: Visit, filters: Filters) -> dict[str, str]:
     return {}
 
 
-async def whole_bills(visit: Visit, namespace: str) -> list[str]:
-    """Returns the quotas of a team's namespace whose whole bill the user may read, as `namespace/name`.
+async def team_links(visit: Visit, namespace: str) -> dict[str, dict[str, str]]:
+    """Returns the links to the reports that cover all namespaces of a team, by quota and then by title.
 
-    The result is empty for administrators, who reach those bills from the overview.
+    They are for the quotas of `namespace` or, if that is empty, of the user's home. Administrators get none,
+    because they reach those reports from the overview.
     """
-    if visit.everywhere or not namespace:
-        return []
-    applied = await if_allowed(visit.items("appliedquotas", namespace)) or ()
-    return [str(key) for key in map(quota_of, applied) if await visit.may("get", "quotas/bill", *key)]
+    period = {name: visit.query.get(name) for name in PERIOD_PARAMETERS}
+    found = {}
+    for quota in await quota_reader.team_quotas(visit, namespace):
+        links = {}
+        if await visit.may("get", "quotas/usage", *quota):
+            links["Limits"] = f"/quotas/{quota}"
+            if await visit.may("get", "quotas/refusals", *quota):
+                links["Refusals"] = f"/quotas/{quota}#refusals"
+            links["Usage"] = f"/usage?quota={quota}"
+        if await visit.may("get", "quotas/bill", *quota):
+            links["Bill"] = Filters("/bill", {"quota": str(quota)}).link(**period)
+        if links:
+            found[str(quota)] = links
+    return found

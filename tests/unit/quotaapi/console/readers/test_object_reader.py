@@ -29,6 +29,8 @@ class ManyPods:
     async def request(self, _method, path: str, _body, *, query, **_options) -> KubeResponse:
         if path.endswith("/divisiblequotas") or (path.endswith("/usagereports") and not self._may_list):
             raise error_of(KubeResponse(403, {}))
+        if path.endswith("/appliedquotas"):
+            raise error_of(KubeResponse(403, {}))
         if path.endswith("/quotas"):
             quotas = [{"metadata": {"namespace": "lab", "name": name}} for name in "ab"]
             return KubeResponse(200, {"metadata": {"resourceVersion": "1"}, "items": quotas})
