@@ -3,12 +3,14 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import cast
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.model.usage import decode
+from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.encoding.codec import decode_yaml_stream
@@ -152,3 +154,14 @@ def test_other_accelerators_are_limited_and_ranked_like_gpus(resource: str) -> N
 
     assert limits(suggestions) == {"shop": {CPU: "10", metric: "0"}, "vision": {metric: "10"}}
     assert column_order(["pods", CPU, metric, GPU]) == ["gpu", metric, "cpu", "pods"]
+
+
+def test_teams_are_not_compared_with_every_existing_quota() -> None:
+    teams = {f"namespace-{number}": f"team-{number}" for number in range(40)}
+    existing = for_teams(teams).quotas[:20]
+
+    with patch("quotaapi.console.model.suggestions.selector_of", wraps=selector_of) as looked_at:
+        suggestions = for_teams(teams, existing=existing)
+
+    assert len(suggestions.quotas) == 20
+    assert looked_at.call_count <= len(teams) + len(existing)
