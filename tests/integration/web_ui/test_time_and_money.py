@@ -306,3 +306,14 @@ def test_the_keyboard_changes_the_chart_and_its_numbers_stay_open(site, browser)
         "CPUs",
         True,
     ]
+
+
+def test_the_list_of_all_quotas_has_the_same_spending_as_their_applied_quotas(site, capsys) -> None:
+    # With a selector, the plugin reads the AppliedQuotas.
+    assert site.plugin(ADMIN, "-A", "-l", "!absent", "-o", "wide") == 0
+    expected = capsys.readouterr().out
+
+    assert site.plugin(ADMIN, "-A", "-o", "wide") == 0
+
+    assert "684" in expected
+    assert capsys.readouterr().out == expected

@@ -2,15 +2,18 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from copy import deepcopy
 from typing import Final, cast
 
 from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.appliedquota import currency_of, with_currency
-from apis.garden.v1beta1.quotas.budget import limited_metrics
+from apis.garden.v1beta1.quotas.budget import budget_metrics, limited_metrics
+from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.garden.v1beta1.wire.usagereport import RawUsageRow
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed
@@ -26,7 +29,7 @@ from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, t
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import Tree, read_trees
-from quotaapi.console.readers.usage_reports import read_currency
+from quotaapi.console.readers.usage_reports import UsageQuery, read_currency, read_usage
 from quotaapi.console.text.display import only_warns, unenforced
 from quotaapi.console.text.names import full_name, quota_name_of
 
@@ -59,7 +62,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
         applied = None
     everything: list[RawAnyQuota] = [*(applied or ()), *(quotas or ())]
     warn_of_unenforced(everything)
-    summaries = await read_summaries(session, quotas or ())
+    summaries = await read_summaries(session, quotas or (), only_totals=only_lists_quotas and not only)
     trees = await read_trees(session, quotas or ()) if session.namespace else []
     own_teams = await teams(session) if applied else []
     refusals = [] if only else await read_recent(session, [*_with_usage(summaries, trees), *(applied or ())], own_teams)
@@ -152,14 +155,19 @@ def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:
         note(f"Warning: {subject} {some_names(names, _NAMED_QUOTAS)} {reason}.")
 
 
-async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[QuotaSummary]:
+async def read_summaries(
+    session: Session, quotas: Sequence[RawQuota], *, only_totals: bool = False
+) -> list[QuotaSummary]:
     """Reads the usage and the quota requests of the given Quotas. Raises KubeError.
 
-    Prints a warning for each quota whose usage the user may not read.
+    Prints a warning for each quota whose usage the user may not read. With `only_totals`, the summaries of shared
+    quotas may lack their AppliedQuotas, of which a company has thousands.
     """
-    applied = await quota_reader.namespaces_of(session, quotas)
+    totals = await _shared_quotas(session) if only_totals else {}
+    applied = await quota_reader.namespaces_of(session, [quota for quota in quotas if QuotaRef.to(quota) not in totals])
+    quotas = [totals.get(QuotaRef.to(quota), quota) for quota in quotas]
     requests = await quota_reader.requests_for(session, quotas) or ()
-    warn_of_unread(quotas, applied)
+    warn_of_unread(quotas, {*applied, *totals})
     currency = currency_of(*(found[0] for found in applied.values() if found))
     if not currency and any(COST in limited_metrics(quota["spec"]) for quota in quotas):
         currency = await read_currency(session, QuotaRef.to(quotas[0]))
@@ -169,6 +177,29 @@ async def read_summaries(session: Session, quotas: Sequence[RawQuota]) -> list[Q
     return [
         QuotaSummary(quota, applied.get(QuotaRef.to(quota)), by_quota[QuotaRef.to(quota)], currency) for quota in quotas
     ]
+
+
+async def _shared_quotas(session: Session) -> dict[QuotaRef, RawQuota]:
+    """Returns all shared Quotas with their current spending, or none if the user may not read the cluster's usage."""
+    usage = await if_allowed(read_usage(session, UsageQuery(BY_QUOTA)))
+    if usage is None or usage.subject:
+        return {}
+    rows = (row.body for row in usage.rows if "quota" in row.body and is_shared(row.body["quota"]))
+    return {QuotaRef.to(row["quota"]): _with_current_spending(row, usage.body["observedTime"]) for row in rows}
+
+
+def _with_current_spending(row: RawUsageRow, observed_time: str) -> RawQuota:
+    """Returns the Quota in a row of a UsageReport. Its stored status only has the spending up to its last change."""
+    quota = deepcopy(row["quota"])
+    stored = budget_metrics(quota, "status")
+    for limit in row["limits"]:
+        if "spent" in limit and (use := stored.get(limit["metric"])):
+            quota["status"]["budget"]["observedTime"] = observed_time
+            use["spent"] = limit["spent"]
+            use.pop("exhaustionTime", None)
+            if "exhaustionTime" in limit:
+                use["exhaustionTime"] = limit["exhaustionTime"]
+    return quota
 
 
 async def _print_namespaces(

@@ -22,7 +22,7 @@ from quotaapi.console.text.names import full_name, metric_word
 
 @dataclass(frozen=True)
 class QuotaSummary:
-    """A Quota with its AppliedQuotas and its requests. `applied` is None if the user may not read its usage."""
+    """A Quota with its AppliedQuotas and its requests. `applied` is None if they weren't read."""
 
     quota: RawQuota
     applied: Sequence[RawAppliedQuota] | None
