@@ -6,6 +6,7 @@ The columns that show amounts, such as CPUs and memory, are also used by other t
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from typing import Final, TypeVar
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
@@ -204,6 +205,7 @@ def _is_shown(metric: str, keys: set[str]) -> bool:
     return metric in keys or any(measure.key in keys and measure.covers(metric) for measure in _MEASURES)
 
 
+@lru_cache(maxsize=1024)  # A search formats the amounts of thousands of pods, and replicas have the same ones.
 def _amount_text(metric: str, nanos: int) -> str:
     unit = _unit_of(metric, [nanos])
     return f"{metric_title(metric)}: {unit.text(nanos)} {unit.name}".strip()

@@ -22,7 +22,7 @@ from quotaapi.quotaserver.reports.usage.query import usage_query
 async def read_usage(sources: ReportSources, request: ReportRequest) -> ReportPage:
     """Computes one page of a UsageReport. Raises StatusError and storage errors."""
     query = usage_query(request)
-    coverage = await read_coverage(sources, query.scope, query.group_by, possible_namespaces(sources, query))
+    coverage = await read_coverage(sources, query.scope, query.group_by, await possible_namespaces(sources, query))
     page = UsagePage(query)
     add_rows = add_object_rows if Groupings.OBJECTS.has(query.group_by) else add_namespace_rows
     await add_rows(page, sources, query, coverage)
