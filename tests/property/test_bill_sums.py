@@ -1,24 +1,29 @@
 """The sums of a bill agree with each other, whatever was spent and however it is grouped."""
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 from fractions import Fraction
+from unittest.mock import patch
 
 from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.quota.history.bookings import AccountEntry
-from admission.quota.history.month_records import runs_of
+from admission.quota.history.month_records import encode_days, runs_of
 from admission.quota.model.books import Day, Owners, OwningQuota
+from admission.quota.model.line_items import LineItem
+from apis.garden.storage_keys import month_key
+from apis.meta.storage.record import Record
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import NanoHours
 from apis.meta.values import Object
 from quotaapi.console.exports.bill_export import exported
 from quotaapi.console.model.bill_values import parse_bill
+from quotaapi.quotaserver.reports.bill import items
 from quotaapi.quotaserver.reports.bill.corrections import BookedCorrection
-from quotaapi.quotaserver.reports.bill.month_spending import aligned
+from quotaapi.quotaserver.reports.bill.month_spending import MonthSpending, aligned
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 from quotaapi.quotaserver.reports.bill.rows import round_to_cents
 from quotaapi.quotaserver.reports.bill.sums import BillSums
@@ -145,6 +150,46 @@ def test_adding_runs_gives_the_same_bill_as_adding_days(
         [sums.row(line) | {"exclusive": {}} for line in sums.lines()] for sums in (by_runs, by_days)
     ]
     assert (rows[0], by_runs.total(), list(by_runs.days())) == (rows[1], by_days.total(), list(by_days.days()))
+
+
+line_items = st.dictionaries(
+    st.sampled_from(
+        [LineItem(cluster, metric).encode() for cluster in ("", "east", "west") for metric in ("cpu", "gpu")]
+    ),
+    st.tuples(st.just(NanoHours(1)), st.sampled_from([0, 1, CENT]).map(NanoHours)),
+    max_size=3,
+)
+
+
+@given(histories(), queries, st.sampled_from([1, 1000]), st.none() | owners, st.data())
+def test_stored_runs_give_the_same_bill_by_cluster_as_days(
+    history: Dates, query: BillQuery, max_rows: int, constant: Owners | None, data: st.DataObject
+) -> None:
+    query = replace(query, group_by="cluster", metrics=frozenset({"cost"}))
+    by_key = defaultdict[str, list[Day]](list)
+    for when, (days, _) in history.items():
+        for account, day in days.items():
+            if "/" not in account:
+                drawn = dict(sorted(data.draw(line_items).items()))
+                days[account] = replace(day, items=drawn, owners=constant or day.owners)
+            by_key[month_key(when, account)].append(days[account])
+    records = [Record(key, 1, 0, body) for stored in by_key.items() for key, body in encode_days(*stored).items()]
+    by_days = BillSums(query)
+    by_runs = BillSums(query)
+
+    with patch.object(items, "MAX_NAMED_ROWS", max_rows):
+        for when, (days, _) in history.items():
+            by_days.add(when, days)
+        for first, last in (DATES[:2], DATES[2:]):
+            of_month = [record for record in records if record.key.startswith(month_key(first))]
+            for runs in MonthSpending(first, last, {}, of_month, records).runs(query.has_metric):
+                by_runs.add_runs(runs)
+
+    fast, slow = (
+        (list(map(sums.row, sums.lines())), sums.total(), list(sums.days()), sums.warnings)
+        for sums in (by_runs, by_days)
+    )
+    assert fast == slow
 
 
 @given(histories(), queries, st.sampled_from(DATES[1:]))

@@ -40,7 +40,7 @@ from apis.meta.unstructured import list_at
 from quotaapi.kube.controller_loop import Again, ControllerLoop
 from quotaapi.quotaserver.workloads.checkpoints import load, store, time_of
 from quotaapi.quotaserver.workloads.names import spending_of_claim
-from quotaapi.quotaserver.workloads.records import DayWorkloads, read_workloads
+from quotaapi.quotaserver.workloads.records import DayWorkloads
 from quotaapi.quotaserver.workloads.tally import Tally
 from storage.interface import Event, ListOptions, Reader, StorageError, Subscription
 
@@ -62,7 +62,7 @@ _EXPECTED: Final = (StorageError, TransactionError)
 
 
 class WorkloadRecorder:
-    """Records and reads the workloads' spending. Its methods need `run` to be running, and raise storage errors."""
+    """Records the workloads' spending. Its methods need `run` to be running, and raise storage errors."""
 
     def __init__(self, reader: Reader, transactor: Transactor, views: ViewCache, clock: Callable[[], datetime]) -> None:
         self._reader = reader
@@ -95,22 +95,19 @@ class WorkloadRecorder:
         """Returns the keys of the labels that are being recorded, which are those that any Meter lists."""
         return {key for meter in self._cached(_METERS) for key in self._labels.of_record(meter)}
 
-    async def read(self, day: date, namespaces: Collection[str], now: datetime) -> dict[str, DayWorkloads]:
-        """Returns the namespaces' costs on a day up to `now`, whether or not they are stored. Call `catch_up` first."""
-        # Memory comes first, because a day only leaves it after it has been stored.
-        counted = {
-            namespace: self._tallies[namespace].on(day, millis_of(now))
+    @property
+    def namespace_count(self) -> int:
+        """The number of namespaces whose workloads are being counted."""
+        return len(self._tallies)
+
+    def counted(self, day: date, namespaces: Collection[str], now: datetime) -> dict[str, DayWorkloads]:
+        """Returns the namespaces' costs on a day up to `now`, as far as they are in memory. Call `catch_up` first."""
+        now_millis = millis_of(now)
+        return {
+            namespace: counted
             for namespace in namespaces
-            if namespace in self._tallies
+            if namespace in self._tallies and (counted := self._tallies[namespace].on(day, now_millis))
         }
-        keys = {workloads_key(day, namespace): namespace for namespace in namespaces}
-        found = {}
-        for key, snapshot in (await self._transactor.newest(keys)).items():
-            stored = read_workloads(snapshot.record)
-            own = counted.get(keys[key])
-            if merged := own.merged_into(stored) if own else stored:
-                found[keys[key]] = merged
-        return found
 
     async def catch_up(self, namespace: str = "") -> None:
         """Waits until all changes so far are counted, and moves one or all tallies to the time of their ledgers."""

@@ -58,3 +58,14 @@ def test_a_result_is_dropped_if_its_source_changed_while_it_was_computed() -> No
     remembered.put("before", "slow", "outdated", 1)
 
     assert remembered.get("after", "slow") is None
+
+
+@pytest.mark.parametrize("asked", ["groupBy=cluster", "groupBy=cluster&interval=day"])
+async def test_a_later_bill_by_cluster_reads_no_history(world: World, asked: str) -> None:
+    world.wait(days=5)
+    await world.record_days()
+    first = await world.bill(asked)
+    ranges = world.registry.backend.ranges
+
+    assert await world.bill(asked) == first
+    assert world.registry.backend.ranges == ranges
