@@ -58,7 +58,7 @@ def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
     if options.history:
         company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
         return SizeAndAge(
-            _ROOT, options.against, company, options.history, options.rounds, only_main_views=options.main_views
+            _ROOT, options.against, company, options.history, options.rounds, only_views=options.views
         ).tables()
     start = _of_meter if options.meter else _of_claims if options.claims else _of_servers
     return start(options, running).tables()
@@ -210,7 +210,7 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
     )
     add("--claims-per-cluster", type=int, default=40, metavar="N", help="with --fleet (default %(default)s)")
     add("--quotas", type=int, default=500, help="with --history: at least 12 (default %(default)s)")
-    add("--main-views", action="store_true", help="with --history: only the overview, two quotas and the bill")
+    add("--views", nargs="+", default=(), metavar="VIEW", help="with --history: only these, such as /bill or 'top -A'")
     add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")
 
 

@@ -33,9 +33,9 @@ class SizeAndAge:
     """
 
     def __init__(
-        self, checkout: Path, other: Path | None, company: Company, days: int, rounds: int, *, only_main_views: bool
+        self, checkout: Path, other: Path | None, company: Company, days: int, rounds: int, *, only_views: Sequence[str]
     ) -> None:
-        self._only_main_views = only_main_views
+        self._only_views = only_views
         self._checkout = checkout
         self._other = other
         self._company = company
@@ -110,9 +110,10 @@ class SizeAndAge:
         with ThreadPoolExecutor() as threads:
             list(threads.map(Site.join_cluster, sites))
         month = f"{self._end_of_last_month:%Y-%m}"
-        yield from Views(sites, month, self._rounds, only_main=self._only_main_views).tables()
+        yield from Views(sites, month, self._rounds, only=self._only_views).tables()
         yield _table("size after all views", [site.name for site in sites], *map(_sizes, sites))
-        yield month_end.table(sites, f"from={month}-01&to={self._end_of_last_month}", self._rounds)
+        if not self._only_views:
+            yield month_end.table(sites, f"from={month}-01&to={self._end_of_last_month}", self._rounds)
 
     def _team_reports(self, site: Site) -> dict[str, list[float]]:
         """Measures reading one team's bill for last month.
