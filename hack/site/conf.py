@@ -14,7 +14,7 @@ project = "quotaapi"
 release = __version__
 extensions = ["myst_parser"]
 myst_heading_anchors = 6
-# Some pages use <img> to set a width. Sphinx would not copy those pictures otherwise.
+# Some pages use <img> to set a height. Sphinx would not copy those pictures otherwise.
 myst_enable_extensions = ["html_image"]
 # Sphinx would turn the two hyphens of a flag into a dash.
 smartquotes = False
