@@ -31,9 +31,10 @@ def _rows(branch: Branch, view: View) -> Iterator[Row]:
     name = _indented(branch.name, branch.depth)
     if not branch.limits:
         yield {"Quota": name, "Metric": "<none>", **dict.fromkeys(_AMOUNT_COLUMNS, "-")}
-    for limit in branch.limits:
+    for number, limit in enumerate(branch.limits):
         yield {
-            "Quota": name,
+            # A script needs the name in every row, but people find a quota faster if it appears once.
+            "Quota": "│" * branch.depth if number and view.is_terminal else name,
             "Metric": ("budget:" if limit.period else "") + _metric_text(limit, branch, view),
             "Used": "-" if limit.used is None else limit.text(limit.used),
             "Allocated": "-" if limit.given is None else limit.text(limit.given),
