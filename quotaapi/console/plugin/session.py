@@ -10,7 +10,7 @@ from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.clock import Clock, utc_now
 from apis.meta.values import Object
 from quotaapi.console.client.calls import call, if_readable, path_of
-from quotaapi.console.client.reads import Listing, ListRead, Read
+from quotaapi.console.client.reads import Listing, Read, list_read
 from quotaapi.console.client.team_roles import is_allowed
 from quotaapi.console.plugin.output.view import note
 from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
@@ -37,10 +37,6 @@ class Session:
         self.is_explicit = is_explicit
 
     @property
-    def visitor(self) -> "Session":
-        return self
-
-    @property
     def home(self) -> str:
         return self.namespace
 
@@ -49,13 +45,13 @@ class Session:
         return not self.namespace
 
     async def fetch(self, read: Read) -> Listing:
-        return await read.send()
+        return await read.send(self.client)
 
     async def items(self, plural: str, namespace: str = "", selector: str = "") -> Items:
         resource = BY_PLURAL[plural]
         # The items of a list have no apiVersion and kind of their own.
         kind = {"apiVersion": resource.api_version, "kind": resource.kind}
-        return [kind | item for item in (await ListRead(self, plural, namespace, selector).send()).items]
+        return [kind | item for item in (await self.fetch(list_read(plural, namespace, selector))).items]
 
     async def list(self, plural: str) -> Items:
         return await self.items(plural, self.namespace)
