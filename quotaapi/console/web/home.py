@@ -25,12 +25,10 @@ async def find_home(visit: Visit) -> None:
     """Determines where the user has access, and records it in `visit`.
 
     If they may list quotas in all namespaces, `visit.everywhere` is set. Otherwise `visit.home` is set to a
-    namespace in which they have permissions, or to "" if none is found. `visit.only_bills` is set if bills
+    namespace in which they have permissions, if one is found. `visit.only_bills` is set if bills
     are all that they may read, and `visit.visited` if they have permissions in the URL's namespace.
     """
     visit.everywhere = await visit.may("list", "quotas")
-    visit.home = ""
-    visit.only_bills = False
     if visit.everywhere:
         return
     chosen = visit.query.get("namespace", "") if visit.request.path == "/" else ""

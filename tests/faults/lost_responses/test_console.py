@@ -133,7 +133,7 @@ async def test_the_web_ui_says_so_even_if_the_next_read_fails(api, client) -> No
         return Screen("request", request=await visit.call("GET", PATH))
 
     api.script = ["504", "503"]
-    visit = Visit(test_utils.make_mocked_request("POST", "/"), Visitor("token", client))
+    visit = Visit(test_utils.make_mocked_request("POST", "/"), Visitor(client))
     page = await render(view, visit, live=False)
     assert visit.status == 504
     assert CHECK in page

@@ -55,7 +55,7 @@ def row(name: str) -> Object:
 
 @pytest.mark.parametrize("may_list", [True, False])
 async def test_pods_beyond_the_limit_are_reported_missing_and_found_by_name(may_list) -> None:
-    visitor = Visitor("token", cast("KubeClient", ManyPods(may_list=may_list)))
+    visitor = Visitor(cast("KubeClient", ManyPods(may_list=may_list)))
     visit = Visit(make_mocked_request("GET", "/"), visitor, home="lab")
 
     few = await object_reader.findable(visit, "pod-7", UsageQuery(), [replace(object_reader.PODS, limit=2)])
@@ -81,6 +81,6 @@ class EndlessLists:
 
 
 async def test_the_users_of_a_binding_are_not_counted_if_there_are_too_many() -> None:
-    visit = Visit(make_mocked_request("GET", "/"), Visitor("token", cast("KubeClient", EndlessLists())))
+    visit = Visit(make_mocked_request("GET", "/"), Visitor(cast("KubeClient", EndlessLists())))
 
     assert await listings.users_of_bindings(visit, "ci", {"aws"}) is None

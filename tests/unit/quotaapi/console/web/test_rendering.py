@@ -28,7 +28,7 @@ async def test_a_template_that_fails_leaves_an_error_page_and_a_log_entry(caplog
         return Screen("in_use")
 
     request = make_mocked_request("GET", "/usage", app=web.Application())
-    visit = Visit(request, Visitor("token", cast("KubeClient", AllowsEverything())))
+    visit = Visit(request, Visitor(cast("KubeClient", AllowsEverything())))
 
     page = await render(without_variables, visit, live=True)
 
