@@ -1,18 +1,17 @@
 """Looks up the names that shell completion offers."""
 
 from collections.abc import Sequence
-from typing import cast
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.reports.groupings import Groupings
-from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import dict_at, own_namespace
 from apis.meta.values import ReadOnlyObject
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.scope import chosen_quotas
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.bills import BillQuery, read_bill
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
 from quotaapi.console.text.names import full_name, metric_word
@@ -32,7 +31,7 @@ async def names(session: Session, metavar: str) -> list[str]:
         from quotaapi.console.plugin.quota_requests.requests import read_requests  # Slow to import, and rarely needed.
 
         return _spellings(await read_requests(session, quotas) or (), session.namespace)
-    applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
+    applied = await quota_reader.listed_applied(session, session.namespace) or ()
     if metavar == "NAMESPACE/NAME":
         return [*map(full_name, quotas or ()), *(str(quota_of(quota)) for quota in applied)]
     specs = [quota["spec"] for quota in (*(quotas or ()), *applied)]

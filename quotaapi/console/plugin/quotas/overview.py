@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from copy import deepcopy
-from typing import Final, cast
+from typing import Final
 
 from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.common.metric_names import COST
@@ -52,7 +52,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
     applied = None
     # A list of quotas only needs these for the warnings about bindings.
     if not only and (not only_lists_quotas or listed != []):
-        applied = cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas")))
+        applied = await quota_reader.listed_applied(session, session.namespace)
     if quotas is None and applied is None:
         raise no_access("quotas", session)
     bindings = listed if listed and applied is not None else []

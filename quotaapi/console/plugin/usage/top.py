@@ -12,7 +12,7 @@ from typing import cast
 
 from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_OBJECT, BY_QUOTA, OBJECT_LABEL_PREFIX
-from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import NANOS
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
@@ -22,6 +22,7 @@ from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.ranking import NAME, TOTAL, Consumer, Ranking, sort_metric
 from quotaapi.console.plugin.usage.top_objects import of_objects
+from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.capacity import Capacity, read_capacities
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage, usage_scope_of
 
@@ -86,7 +87,7 @@ def _rows_query(scope: UsageReport, query: TopQuery, metric: str) -> UsageQuery:
 async def _warn_of_unenforced(session: Session, only: Choice) -> None:
     quotas = cast("list[RawAnyQuota] | None", await if_allowed(chosen_quotas(session, only))) or []
     if session.namespace and not only:
-        quotas += cast("list[RawAppliedQuota] | None", await if_allowed(session.list("appliedquotas"))) or ()
+        quotas += await quota_reader.listed_applied(session, session.namespace) or ()
     warn_of_unenforced(quotas)
 
 

@@ -8,12 +8,10 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import cast
 
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
 from apis.garden.v1beta1.quotas.appliedquota import with_currency
-from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import once_each
@@ -74,7 +72,7 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     expiring = await _expiring(visit, scopes if only_own else [UsageQuery()])
     may_bind = await visit.may("create", "secretbindings")
     clusters = await metered_clusters(visit)
-    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters"))) or ()
+    meters = await quota_reader.listed_meters(visit) or ()
     refusals = await _recent_refusals(visit, ledgers, now)
     if only_own:
         names = set(map(full_name, quotas))

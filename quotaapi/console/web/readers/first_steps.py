@@ -2,13 +2,12 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final, cast
+from typing import Final
 
 from apis.garden.v1beta1.metering.meter import METERED_LABEL, PODS
-from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import ReadOnlyObject
-from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.readers import quota_reader
 from quotaapi.console.web.models.selections import selected
 from quotaapi.console.web.readers import pickers
 from quotaapi.console.web.visit import Visit
@@ -42,7 +41,7 @@ class FirstSteps:
 
 async def read_first_steps(visit: Visit, *, has_usage: bool) -> FirstSteps | None:
     """Returns the setup progress of the installation, or None if the user may not list Meters."""
-    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters")))
+    meters = await quota_reader.listed_meters(visit)
     if meters is None:
         return None
     meter: ReadOnlyObject = max(meters, key=lambda meter: meter["metadata"]["name"] == PODS, default={})

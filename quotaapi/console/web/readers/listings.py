@@ -1,14 +1,12 @@
 """Lists of objects that are shared by several views."""
 
 from collections.abc import Container, Sequence
-from typing import cast
 
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
-from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.model.limits import is_requestable
+from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.object_reader import charged
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.text.names import quota_name_of
@@ -38,7 +36,7 @@ async def requestable_quotas(visit: Visit) -> list[str]:
     """Returns the names of the quotas of which the user can request more from their home namespace."""
     if not (visit.home and await visit.may("create", "quotarequests", visit.home)):
         return []
-    applied = cast("list[RawAppliedQuota] | None", await if_allowed(visit.items("appliedquotas", visit.home)))
+    applied = await quota_reader.listed_applied(visit, visit.home)
     return [quota_name_of(quota) for quota in applied or () if is_requestable(quota)]
 
 

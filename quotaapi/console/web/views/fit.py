@@ -57,9 +57,7 @@ async def cluster(visit: Visit) -> Screen:
 async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dict[str, object]:
     """Sends a QuotaReview for the cluster, and returns the template variables that display the result."""
     review = await _review(visit, {"shoot": shoot})
-    applied = (
-        cast("list[RawAppliedQuota] | None", await if_allowed(visit.items("appliedquotas", visit.namespace))) or []
-    )
+    applied = await quota_reader.listed_applied(visit, visit.namespace) or []
     needs = fitting.needs_of_review(review, applied)
     headroom = fitting.headroom_of_review(review, applied)
     other_types = {}

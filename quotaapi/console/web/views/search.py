@@ -7,7 +7,6 @@ from typing import TypeVar, cast
 from urllib.parse import urlencode
 
 from apis.garden.v1beta1.wire.common import RawQuotaRef
-from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.unstructured import own_namespace, text_at
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import CLUSTER
@@ -62,11 +61,7 @@ async def _namespaces(visit: Visit) -> list[str]:
 
 async def _quotas(visit: Visit) -> list[Cell]:
     """Returns a cell for each of the user's own quotas, and for each quota that applies to their namespace."""
-    applied = (
-        cast("list[RawAppliedQuota] | None", await if_allowed(visit.items("appliedquotas", visit.home)))
-        if visit.home
-        else None
-    )
+    applied = await quota_reader.listed_applied(visit, visit.home) if visit.home else None
     cells = {}
     for quota in (*(applied or ()), *await quota_reader.own_quotas(visit)):
         reference = cast("RawQuotaRef | None", quota["spec"].get("quotaRef"))

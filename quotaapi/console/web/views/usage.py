@@ -17,7 +17,6 @@ from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import is_terminating, own_namespace
 from apis.meta.values import Object
-from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import ChargedObject
 from quotaapi.console.model.fullness import Fullness, in_use, of_namespace, of_quota
 from quotaapi.console.model.headroom import active_grants, grants_of, headroom_by_binding, quota_to_request
@@ -113,7 +112,7 @@ async def _meters_of(visit: Visit, quota: RawQuota) -> list[RawMeter] | None:
     It assumes that each Meter is named after the resource that it counts. For example, for `requests.cpu` it
     looks for a Meter called `pods`.
     """
-    meters = cast("list[RawMeter] | None", await if_allowed(visit.items("meters")))
+    meters = await quota_reader.listed_meters(visit)
     needed = {PODS if metric == COST else meter_for(metric) for metric in limited_metrics(quota["spec"])}
     return meters and [meter for meter in meters if meter["metadata"]["name"] in needed]
 
