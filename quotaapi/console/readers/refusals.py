@@ -123,21 +123,21 @@ async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) ->
     return _merged(query, await _answers(asker, _request(query, limit=limit)), limit)
 
 
-async def read_managed_refusals(asker: Asker, query: RefusalQuery, departments: Iterable[QuotaRef]) -> Refusals | None:
+async def read_managed_refusals(asker: Asker, query: RefusalQuery, others: Iterable[QuotaRef]) -> Refusals | None:
     """Returns the refusals in the query's namespace, and under the quotas that `read_topmost_quotas` finds.
 
     Returns None if the user may read neither. Raises KubeError.
     """
     request = _request(query)
-    answers = await read_topmost_quotas(asker, replace(request, namespace=""), departments)
+    answers = await read_topmost_quotas(asker, replace(request, namespace=""), others)
     if own := await if_allowed(read_report(asker, request)):
         answers.insert(0, own)
     return _merged(query, answers) if answers else None
 
 
 def _merged(query: RefusalQuery, answers: Sequence[Answer], limit: int = 0) -> Refusals:
-    rows = _newest_first(map(_items, answers))[: limit or None]
-    return Refusals(rows, partial_note(_coverage(query), list(map(_coverage, answers))))
+    rows = sorted(map(parse_refusal, _joined(answers)), key=lambda refusal: refusal.last_time, reverse=True)
+    return Refusals(rows[: limit or None], partial_note(_coverage(query), list(map(_coverage, answers))))
 
 
 def _coverage(scope: RefusalQuery | Answer) -> str:
@@ -180,26 +180,13 @@ def _quota_of(cause: RawRefusal | RawExceeded) -> str:
     return referenced_name(cause.get("quotaRef"))
 
 
-def _namespace_of(item: RawRefusal) -> str:
-    return item.get("metadata", {}).get("namespace", "")
-
-
-def _newest_first(answers: Iterable[Sequence[RawRefusal]]) -> list[Refusal]:
-    items = _joined(answers)
-    return sorted(map(parse_refusal, items), key=lambda refusal: refusal.last_time, reverse=True)
-
-
-def _joined(answers: Iterable[Sequence[RawRefusal]]) -> list[RawRefusal]:
-    """Merges responses that may overlap, without counting any refusal twice.
-
-    Each namespace's refusals are taken from just one response: the one with the highest count for that
-    namespace.
-    """
+def _joined(answers: Iterable[Answer]) -> list[RawRefusal]:
+    """Merges responses that may overlap, without counting any refusal twice."""
     best: dict[str, list[RawRefusal]] = {}
     for answer in answers:
         groups: dict[str, list[RawRefusal]] = {}
-        for item in answer:
-            groups.setdefault(_namespace_of(item), []).append(item)
+        for item in _items(answer):
+            groups.setdefault(item["metadata"]["namespace"], []).append(item)
         for namespace, items in groups.items():
             best[namespace] = max(best.get(namespace, []), items, key=_requests)
     return [item for items in best.values() for item in items]
