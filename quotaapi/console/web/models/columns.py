@@ -5,7 +5,7 @@ The columns that show amounts, such as CPUs and memory, are also used by other t
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import lru_cache
 from typing import Final, TypeVar
 
@@ -28,33 +28,12 @@ _MAX_USUAL_METRICS: Final = 8
 _MAX_EXPORTED_METRICS: Final = 64
 _COUNTS: Final = ("shoots", "quotaclaims", "pods", "services", "persistentvolumeclaims")
 
+_GPUS: Final = "gpu"
+_MEASURES: Final = (COST, _GPUS, *OTHER_ACCELERATORS, "cpu", "memory", "requests.storage")
+"""The resources that get one column each, although several metrics may measure them.
 
-@dataclass(frozen=True, slots=True)
-class _Measure:
-    """A resource that gets one column, although several metrics measure it.
-
-    For example, CPUs are `cpu` for a Shoot and `requests.cpu` for a pod. `key` is the name that Shoots use.
-    """
-
-    key: str
-    title: str
-
-    def covers(self, metric: str) -> bool:
-        return counts_as(metric, self.key)
-
-    def of(self, amounts: Mapping[str, int]) -> int:
-        return measured(amounts, self.key)
-
-
-_GPUS: Final = _Measure("gpu", "GPUs")
-_MEASURES: Final = (
-    _Measure(COST, "Cost"),
-    _GPUS,
-    *(_Measure(metric, metric_title(metric)) for metric in OTHER_ACCELERATORS),
-    _Measure("cpu", "CPUs"),
-    _Measure("memory", "Memory"),
-    _Measure("requests.storage", "Storage"),
-)
+For example, the column `cpu` covers a Shoot's `cpu` and a pod's `requests.cpu`.
+"""
 _BINDING: Final = TableColumn[ChargedObject]("binding", "Binding", lambda row: Cell(row.binding), shown=False)
 
 
@@ -103,7 +82,7 @@ def first_order(found: ChargedObjects) -> str:
         return "expires"
     # If the list was truncated, only the largest objects by the metric from `largest_by` are certain to be in
     # it.
-    return f"-{_GPUS.key if found.cut else main_measure(row.running for row in found.objects)}"
+    return f"-{_GPUS if found.cut else main_measure(row.running for row in found.objects)}"
 
 
 def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
@@ -113,7 +92,7 @@ def main_measure(amounts: Iterable[Mapping[str, int]]) -> str:
     does.
     """
     metrics = {metric for by_metric in amounts for metric, nanos in by_metric.items() if nanos}
-    return next((key for key in (COST, _GPUS.key) if any(counts_as(metric, key) for metric in metrics)), "cpu")
+    return next((key for key in (COST, _GPUS) if any(counts_as(metric, key) for metric in metrics)), "cpu")
 
 
 def largest_by(query: Mapping[str, str], key: str) -> str:
@@ -126,7 +105,7 @@ def largest_by(query: Mapping[str, str], key: str) -> str:
     table would lose its GPU column.
     """
     column = query.get(f"{key}-sort", "").removeprefix("-")
-    return canonical_metric(column.removeprefix(_PENDING)) or _GPUS.key
+    return canonical_metric(column.removeprefix(_PENDING)) or _GPUS
 
 
 def amount_columns(
@@ -140,22 +119,23 @@ def amount_columns(
     """
     by_row = {id(row): amounts(row) for row in rows}
     metrics = Counter(metric for nanos in by_row.values() for metric in _own_metrics(nanos))
-    usual = [measure for measure in _MEASURES if any(map(measure.covers, metrics))]
+    usual = [measure for measure in _MEASURES if any(counts_as(metric, measure) for metric in metrics)]
     others = [
-        _Measure(metric, metric_title(metric, metrics))
+        metric
         for metric, _ in metrics.most_common(_MAX_EXPORTED_METRICS)
-        if not any(measure.covers(metric) for measure in usual)
+        if not any(counts_as(metric, measure) for measure in usual)
     ]
 
-    def column(number: int, measure: _Measure) -> TableColumn[T]:
-        nanos = {key: measure.of(of_row) for key, of_row in by_row.items()}
-        unit = replace(_unit_of(measure.key, nanos.values()), currency=currency)
-        summed = None if total is None else measure.of(total)
-        found = summed_column(measure.key, measure.title, unit, rows, lambda row: nanos[id(row)], summed)
+    def column(number: int, measure: str) -> TableColumn[T]:
+        nanos = {key: measured(of_row, measure) for key, of_row in by_row.items()}
+        unit = replace(_unit_of(measure, nanos.values()), currency=currency)
+        summed = None if total is None else measured(total, measure)
+        title = metric_title(measure, () if measure in usual else metrics)
+        found = summed_column(measure, title, unit, rows, lambda row: nanos[id(row)], summed)
         is_among_first = number < max(_MAX_SHOWN_AMOUNTS, len(usual))
-        return replace(found, shown=is_among_first and not measure.key.startswith("limits."))
+        return replace(found, shown=is_among_first and not measure.startswith("limits."))
 
-    others.sort(key=lambda measure: measure.key.startswith("limits."))
+    others.sort(key=lambda measure: measure.startswith("limits."))
     return [column(number, measure) for number, measure in enumerate((*usual, *others))]
 
 
@@ -168,14 +148,13 @@ def pending_columns(
 
     There is no cost column, because pending objects cost nothing.
     """
-    usual = {measure.key for measure in _MEASURES}
     columns = [column for column in amount_columns(rows, amounts, "", total) if column.key != COST]
     return [
         replace(
             column,
             key=_PENDING + column.key,
             title=f"Pending {metric_noun(column.key)}",
-            shown=column.key in usual and number < _MAX_SHOWN_PENDING,
+            shown=column.key in _MEASURES and number < _MAX_SHOWN_PENDING,
             style="pending",
         )
         for number, column in enumerate(columns)
@@ -202,7 +181,7 @@ def _own_metrics(amounts: Iterable[str]) -> list[str]:
 
 
 def _is_shown(metric: str, keys: set[str]) -> bool:
-    return metric in keys or any(measure.key in keys and measure.covers(metric) for measure in _MEASURES)
+    return metric in keys or any(measure in keys and counts_as(metric, measure) for measure in _MEASURES)
 
 
 @lru_cache(maxsize=1024)  # A search formats the amounts of thousands of pods, and replicas have the same ones.
