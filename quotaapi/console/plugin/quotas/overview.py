@@ -80,7 +80,7 @@ async def show(session: Session, view: View, only: Choice) -> None:
 
 
 def _with_usage(summaries: Iterable[QuotaSummary], trees: Iterable[Tree]) -> Iterator[RawAnyQuota]:
-    """Yields the objects that have these quotas' usage: shared Quotas, and the AppliedQuotas of the others."""
+    """Yields each shared Quota, and the AppliedQuotas of all other quotas. Their status contains the usage."""
     for tree in trees:
         yield from (with_currency(branch.quota, tree.currency) for branch in tree.branches if is_shared(branch.quota))
     for summary in summaries:

@@ -33,7 +33,7 @@ async def users_of_bindings(visit: Visit, namespace: str, names: Container[str])
 
 
 async def requestable_quotas(visit: Visit) -> list[str]:
-    """Returns the names of the quotas of which the user can request more from their home namespace."""
+    """Returns the names of the quotas that the user can ask to raise for their home namespace."""
     if not (visit.home and await visit.may("create", "quotarequests", visit.home)):
         return []
     applied = await quota_reader.listed_applied(visit, visit.home)
