@@ -62,6 +62,8 @@ def parse(argv: Sequence[str] | None) -> argparse.Namespace:
         command.error(f"unrecognized arguments: {' '.join(unknown)}")
     if "name" in options:
         namespace, options.name = options.name
+        # Next to NAMESPACE/NAME, -n can only mean the namespace in which the user manages quotas.
+        options.home = options.namespace if namespace else None
         if namespace:
             options.namespace = namespace
             options.all_namespaces = False
