@@ -134,15 +134,15 @@ def _increase(
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
     rate = " per hour" if own.metric == COST and not is_budget else ""
     text = f"{added} more{rate}: {old} to {new}{' for the whole quota' if own.shared else ''}"
-    return Increase(subject, text, used, [_other_limit(other, added_nanos) for other in others])
+    return Increase(subject, text, used, [_other_limit(own, other, added_nanos) for other in others])
 
 
-def _other_limit(other: AppliedLimit, added_nanos: int) -> OtherLimit:
+def _other_limit(own: AppliedLimit, other: AppliedLimit, added_nanos: int) -> OtherLimit:
     hard, _, left, wanted = other.texts(added_nanos)
-    name = f"{'the shared total' if other.shared else 'the quota'} {other.quota_name}"
+    name = f"{'the shared quota' if other.shared else 'the quota'} {other.quota_name}"
     if added_nanos <= other.left_nanos:
         return OtherLimit(f"At present, {name} has {left} of {hard} left.", enough=True)
-    text = f"Not enough quota: the namespace could use {wanted} more, but {name} has {left} of {hard} left."
+    text = f"With the grant, {own.quota_name} has {wanted} left, but {name} has {left} of {hard} left."
     return OtherLimit(text, enough=False)
 
 

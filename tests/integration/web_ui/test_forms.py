@@ -98,7 +98,7 @@ def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_p
 
     for text in (page.text(), capsys.readouterr().err):
         assert "4 more: 4 to 8" in text
-        assert mentions(text, "8 more", f"{home}/total", "1 of 1", "Other quotas")
+        assert mentions(text, "8 left", f"{home}/total", "1 of 1", "Other quotas")
 
 
 def test_an_admin_grants_a_part_of_a_budget(site, home, namespace) -> None:

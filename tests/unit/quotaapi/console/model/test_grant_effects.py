@@ -18,7 +18,7 @@ def test_a_grant_is_usable_only_if_the_total_has_headroom(more, usable) -> None:
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": more}}, [SHARE, total])
 
     assert effect.usable is usable
-    assert mentions(effect.other_limits[0].text, "shared total", "garden-trial/total", "1 of 16")
+    assert mentions(effect.other_limits[0].text, "shared quota", "garden-trial/total", "1 of 16")
 
 
 def test_the_unused_part_of_the_share_needs_headroom_too() -> None:
@@ -28,7 +28,7 @@ def test_the_unused_part_of_the_share_needs_headroom_too() -> None:
 
     [limit] = effect.other_limits
     assert not limit.enough
-    assert mentions(limit.text, "garden-trial/team", "5 more", "4 of 8")
+    assert mentions(limit.text, "garden-trial/team", "garden-trial/share", "5 left", "4 of 8")
 
 
 def test_the_total_of_another_account_does_not_count() -> None:
