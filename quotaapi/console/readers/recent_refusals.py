@@ -61,20 +61,21 @@ class RefusalSummary:
         return metric_title(self.cause.metric, before="budget" if self.cause.is_budget else "limit")
 
     def attempts(self, here: str = "") -> str:
-        """Returns text such as "Refused Job/train (4 GPUs) in lab 13 times, most recently", for a time to follow.
+        """Returns text such as "Refused Job/train (4 GPUs) in lab. The last of 13 attempts was", for a time to follow.
 
         The namespace is left out if it is `here`.
         """
-        words = ["Refused", self.example.workload or "workloads"]
+        words = [self.example.workload or "workloads"]
         if self.cause.max_requested and not self.cause.is_budget:
             words.append(f"({amount_phrase(self.cause.metric, self.cause.max_requested)})")
         if self.example.namespace != here:
             words.append(f"in {self.example.namespace}")
-        if others := len({(refusal.namespace, refusal.workload) for refusal in self.refusals}) - 1:
-            words.append("and another workload" if others == 1 else "and other workloads")
+        example = " ".join(words)
+        if len({(refusal.namespace, refusal.workload) for refusal in self.refusals}) > 1:
+            return f"Refused several workloads, including {example}. The last attempt was"
         if (count := sum(refusal.count for refusal in self.refusals)) > 1:
-            words.append(f"{count:,} times, most recently")
-        return " ".join(words)
+            return f"Refused {example}. The last of {count:,} attempts was"
+        return f"Refused {example}"
 
 
 def recent_days(now: datetime) -> DayRange:

@@ -105,7 +105,7 @@ def test_a_refusal_is_urgent_at_any_usage_until_it_is_old(usage: str, minutes_ag
 @pytest.mark.parametrize(
     ("refusal", "text"),
     [
-        (a_refusal("vision"), "GPUs: 6 of 8 in use. Refused Job/train (4 GPUs) in lab 13 times, most recently"),
+        (a_refusal("vision"), "GPUs: 6 of 8 in use. Refused Job/train (4 GPUs) in lab. The last of 13 attempts was"),
         (a_refusal("hidden", count=1), "garden-trial/hidden · GPU limit. Refused Job/train (4 GPUs)"),
         (
             a_refusal("vision", count=1, workload="", metric="", maxRequested=""),
