@@ -374,5 +374,5 @@ def _typed_name(text: str) -> tuple[str, str]:
 def _quota(text: str) -> QuotaRef:
     namespace, _, name = text.partition("/")
     if not (namespace and name):
-        raise argparse.ArgumentTypeError(f"{text!r} is not {QUOTA}; see `kubectl quota`")
+        raise argparse.ArgumentTypeError(f"{text!r} is not {QUOTA}, as `kubectl quota` prints it")
     return QuotaRef(namespace, name)

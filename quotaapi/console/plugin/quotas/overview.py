@@ -135,6 +135,14 @@ def no_access(what: str, session: Session, only: Choice = None) -> ConsoleError:
     return ConsoleError(f"You don't have access to {what} in {place(session)}. {advice}")
 
 
+def no_access_to_report(what: str, session: Session, only: Choice = None) -> ConsoleError:
+    """Like `no_access`, for a report that team leads and department admins can also read through their quota."""
+    error = no_access(what, session, only)
+    if only:
+        return error
+    return ConsoleError(f"{error.message} If you lead a team or a department, add --quota NAMESPACE/NAME.")
+
+
 def access_advice(session: Session) -> str:
     """Returns the next step for a user who has no access to the session's namespace."""
     if session.namespace:

@@ -17,7 +17,7 @@ from apis.meta.types.quantity import NANOS
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
 from quotaapi.console.plugin.output.view import View, note
-from quotaapi.console.plugin.quotas.overview import no_access, warn_of_unenforced
+from quotaapi.console.plugin.quotas.overview import no_access_to_report, warn_of_unenforced
 from quotaapi.console.plugin.scope import Choice, chosen_quotas, chosen_usages
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.ranking import NAME, TOTAL, Consumer, Ranking, sort_metric
@@ -41,7 +41,7 @@ async def read_rankings(session: Session, only: Choice, query: TopQuery) -> tupl
     # The totals show which metrics are in use, which is needed to choose the one to sort by.
     totals = await if_allowed(chosen_usages(session, only, UsageQuery(limit=1)))
     if totals is None or not (totals or only):
-        raise no_access("the usage", session, only)
+        raise no_access_to_report("the usage", session, only)
     await _warn_of_unenforced(session, only)
     metric = sort_metric(query.sort_by, (name for report in totals for name in report.total.used))
     reports = [await read_usage(session, _rows_query(report, query, metric)) for report in totals if report.total.used]
