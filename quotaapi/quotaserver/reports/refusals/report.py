@@ -5,7 +5,7 @@ item, so no item is returned twice. A row that is counted again in the meantime 
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from datetime import UTC, date, datetime, timedelta
 from typing import Final
 
@@ -15,7 +15,13 @@ from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
-from quotaapi.quotaserver.reports.parameters import day_range, grouping_parameter, invalid_token, limit_parameter
+from quotaapi.quotaserver.reports.parameters import (
+    day_range,
+    grouping_parameter,
+    invalid,
+    invalid_token,
+    limit_parameter,
+)
 from quotaapi.quotaserver.reports.refusals.items import row_item, sum_item
 from quotaapi.quotaserver.reports.refusals.rows import Row, read_rows
 from quotaapi.quotaserver.reports.scope import ReportScope
@@ -27,10 +33,11 @@ _ROW_TOKEN: Final = re.compile(r"([0-9]{1,11})\.([-a-z0-9]+)\.([0-9]{1,3})")
 
 @valueclass
 class _RefusalQuery:
-    """A parsed request. `days` are the days to read, newest first."""
+    """A parsed request. `days` are the days to read, newest first. An empty `action` matches both."""
 
     scope: ReportScope
     days: Sequence[date]
+    action: str
     group_by: str
     limit: int
     token: str
@@ -45,15 +52,22 @@ async def read_refusals(sources: ReportSources, request: ReportRequest) -> Repor
 def _parse(request: ReportRequest) -> _RefusalQuery:
     given = request.parameters
     group_by = grouping_parameter(given, Groupings.REFUSALS)
+    action = query.first(given, "action")
+    if action and action not in list(Action):
+        raise invalid("action", action, "Deny or Warn")
     today = request.now.date()
     first, last = day_range(given, today, _default_first)
     kept = (today - timedelta(age) for age in range(KEPT_DAYS + 1))
     days = [day for day in kept if max(first, request.scope.since) <= day <= last]
-    return _RefusalQuery(request.scope, days, group_by, limit_parameter(given), query.first(given, "continue"))
+    return _RefusalQuery(request.scope, days, action, group_by, limit_parameter(given), query.first(given, "continue"))
 
 
 def _default_first(last: date) -> date:
     return date.fromordinal(max(1, last.toordinal() - DEFAULT_DAYS + 1))
+
+
+def _rows(sources: ReportSources, asked: _RefusalQuery, day: date) -> AsyncIterator[Row]:
+    return (row async for row in read_rows(sources, asked.scope, day) if asked.action in ("", row.subject.action))
 
 
 async def _newest_rows(sources: ReportSources, asked: _RefusalQuery) -> ReportPage:
@@ -68,7 +82,7 @@ async def _newest_rows(sources: ReportSources, asked: _RefusalQuery) -> ReportPa
     found: list[tuple[date, Row]] = []
     following = ""
     for day in days:
-        rows = [row async for row in read_rows(sources, asked.scope, day)]
+        rows = [row async for row in _rows(sources, asked, day)]
         rows.sort(key=_newest_first)
         found += ((day, row) for row in rows if after is None or _newest_first(row) > after)
         if len(found) > asked.limit:
@@ -93,7 +107,7 @@ async def _sums(sources: ReportSources, asked: _RefusalQuery) -> ReportPage:
     by_quota = asked.group_by == BY_QUOTA
     sums: dict[tuple[str, Action], Tally] = {}
     for day in asked.days:
-        async for row in read_rows(sources, asked.scope, day):
+        async for row in _rows(sources, asked, day):
             groups = (row.subject.quotas() or {""}) if by_quota else {row.namespace}
             for group in groups:
                 key = (group, row.subject.action)
