@@ -5,7 +5,7 @@ whereas a full quota may refuse nothing. So the summaries start from the refusal
 explain them.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -16,9 +16,11 @@ from apis.garden.v1beta1.common.metric_names import canonical_name
 from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_title
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
+from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
 from quotaapi.console.model.periods import DayRange
-from quotaapi.console.readers.refusals import Exceeded, Refusal
+from quotaapi.console.readers.quota_reader import Asker
+from quotaapi.console.readers.refusals import Exceeded, Refusal, RefusalQuery, read_refusals
 
 _RECENT: Final = timedelta(days=1)
 
@@ -78,9 +80,20 @@ class RefusalSummary:
         return f"Refused {example}"
 
 
-def recent_days(now: datetime) -> DayRange:
-    """Returns the days whose refusals `summarize` needs."""
-    return DayRange((now - _RECENT).date(), now.date())
+def recent_query(now: datetime) -> RefusalQuery:
+    """Returns the query for the refusals that `summarize` needs. Warnings could crowd them out, so it omits those."""
+    return RefusalQuery(DayRange((now - _RECENT).date(), now.date()), action=Action.DENY)
+
+
+async def read_latest(asker: Asker, now: datetime, *, limit: int) -> tuple[list[Refusal], str]:
+    """Returns up to `limit` rows for `summarize`, and a warning if any may be missing. Raises KubeError."""
+    found = await if_allowed(read_refusals(asker, recent_query(now), limit=limit + 1))
+    if found is None:
+        return [], "You don't have access to refusals, so this page can't tell whether anything was refused."
+    warning = ""
+    if len(found.rows) > limit and now - found.rows[limit].last_time < _RECENT:
+        warning = "There are too many refusals to read, so older ones are missing here. Open a quota to see its own."
+    return found.rows[:limit], warning
 
 
 def summarize(refusals: Iterable[Refusal], quotas: Sequence[RawAnyQuota], now: datetime) -> list[RefusalSummary]:
@@ -100,7 +113,19 @@ def summarize(refusals: Iterable[Refusal], quotas: Sequence[RawAnyQuota], now: d
                 groups[quota, "" if is_shared else refusal.namespace].append(refusal)
     summaries = [_summary(key[0], groups[key], restrictions[key], now) for key in sorted(groups)]
     parents = {str(parent) for parent in map(parent_of, quotas) if parent}
-    return sorted(summaries, key=lambda summary: (summary.cause.quota not in parents, -len(summary.namespaces)))
+    summaries.sort(key=lambda summary: (summary.cause.quota not in parents, -len(summary.namespaces)))
+    return _taking_turns(summaries)
+
+
+def _taking_turns(summaries: Iterable[RefusalSummary]) -> list[RefusalSummary]:
+    """Puts each quota's first summary before any quota's second, so that one quota can't fill the first screen."""
+    turns = Counter[tuple[str, bool]]()
+    rounds = defaultdict[int, list[RefusalSummary]](list)
+    for summary in summaries:
+        key = (summary.cause.quota, summary.is_urgent)
+        rounds[turns[key]].append(summary)
+        turns[key] += 1
+    return [summary for of_round in rounds.values() for summary in of_round]
 
 
 def _summary(

@@ -1,8 +1,8 @@
 """Reads the recorded refusals for the plugin and the web UI. `report_scopes` explains which of them a user gets.
 
 A user who may only read some quotas and their own namespace gets several responses, which are merged. The
-responses can overlap, so adding them up would count some refusals twice. Instead, each namespace's refusals
-are taken from just one response: the one with the highest count for that namespace.
+responses can overlap, so adding them up would count some refusals twice. Instead, a workload's refusals on
+one day are taken from just one response: the one with the highest count for them.
 """
 
 from collections import Counter
@@ -42,12 +42,13 @@ class RefusalQuery:
 
     Without a `period`, it covers the last seven days by the server's clock.
 
-    `quota` and `namespace` are optional filters. The `quota` filter includes the quota's descendants.
+    `quota`, `namespace` and `action` are optional filters. The `quota` filter includes the quota's descendants.
     """
 
     period: DayRange | None = None
     quota: QuotaRef | None = None
     namespace: str = ""
+    action: Action | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,15 +181,20 @@ def _quota_of(cause: RawRefusal | RawExceeded) -> str:
     return referenced_name(cause.get("quotaRef"))
 
 
+def _common_fields(item: RawRefusal) -> tuple[str, ...]:
+    """Returns the fields that are the same in every response that counts a request."""
+    return item["metadata"]["namespace"], item["date"], item["workload"], item["action"]
+
+
 def _joined(answers: Iterable[Answer]) -> list[RawRefusal]:
     """Merges responses that may overlap, without counting any refusal twice."""
-    best: dict[str, list[RawRefusal]] = {}
+    best: dict[tuple[str, ...], list[RawRefusal]] = {}
     for answer in answers:
-        groups: dict[str, list[RawRefusal]] = {}
+        groups: dict[tuple[str, ...], list[RawRefusal]] = {}
         for item in _items(answer):
-            groups.setdefault(item["metadata"]["namespace"], []).append(item)
-        for namespace, items in groups.items():
-            best[namespace] = max(best.get(namespace, []), items, key=_requests)
+            groups.setdefault(_common_fields(item), []).append(item)
+        for fields, items in groups.items():
+            best[fields] = max(best.get(fields, []), items, key=_requests)
     return [item for items in best.values() for item in items]
 
 
@@ -199,6 +205,7 @@ def _requests(items: Sequence[RawRefusal]) -> int:
 def _request(query: RefusalQuery, *, group_by: str = "", limit: int = 0) -> ReportRequest:
     parameters = {
         **(query.period.parameters if query.period else {}),
+        "action": query.action.value if query.action else "",
         "groupBy": group_by,
         "limit": str(limit or MAX_LIMIT),
     }

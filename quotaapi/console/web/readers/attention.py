@@ -7,20 +7,17 @@ of one topic instead.
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
 
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
 from apis.garden.v1beta1.quotas.appliedquota import with_currency
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
-from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.charged import once_each
 from quotaapi.console.model.limits import applied_budgets, is_shared
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.console.readers.object_reader import ChargedObjects
-from quotaapi.console.readers.recent_refusals import RefusalSummary, recent_days, summarize
-from quotaapi.console.readers.refusals import RefusalQuery, read_refusals
+from quotaapi.console.readers.recent_refusals import read_latest, summarize
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.models import attention
@@ -35,13 +32,14 @@ class Attention:
     """The issues to display, and the total number of issues in each topic.
 
     `topic` is the selected topic, if any. `cut_off` is a warning if there were too many expiring objects to
-    read them all.
+    read them all, and `missing_refusals` is one if not all recent refusals could be read.
     """
 
     items: Sequence[Item]
     counts: Mapping[Topic, int]
     topic: str
     cut_off: str
+    missing_refusals: str
 
     @property
     def total(self) -> int:
@@ -73,7 +71,8 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     may_bind = await visit.may("create", "secretbindings")
     clusters = await metered_clusters(visit)
     meters = await quota_reader.listed_meters(visit) or ()
-    refusals = await _recent_refusals(visit, ledgers, now)
+    latest, missing_refusals = await read_latest(visit, now, limit=MAX_REFUSALS)
+    refusals = summarize(latest, ledgers, now)
     if only_own:
         names = set(map(full_name, quotas))
         refusals = [summary for summary in refusals if summary.cause.quota in names]
@@ -90,18 +89,19 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
         *attention.meter_items(meters, clusters),
         *attention.device_items(uncontrolled_devices(meters, clusters)),
     )
-    return _chosen(visit, items, expiring.cut_off)
+    return _chosen(visit, items, expiring.cut_off, missing_refusals)
 
 
 async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attention:
     """Returns the issues that need attention in the user's own namespace, given its AppliedQuotas."""
     now = visit.clock()
     expiring = await _expiring(visit, [UsageQuery(namespace=visit.home)])
+    latest, missing_refusals = await read_latest(visit, now, limit=MAX_REFUSALS)
     # A team lead also sees what these quotas have refused in the team's other namespaces.
     names = set(map(quota_name_of, applied))
     refusals = [
         summary
-        for summary in await _recent_refusals(visit, applied, now)
+        for summary in summarize(latest, applied, now)
         if summary.cause.quota in names or visit.home in summary.namespaces
     ]
     items = (
@@ -113,14 +113,7 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
         *attention.expiring_items(expiring.objects, now),
         *attention.unenforced_items(applied),
     )
-    return _chosen(visit, items, expiring.cut_off)
-
-
-async def _recent_refusals(visit: Visit, quotas: Sequence[RawAnyQuota], now: datetime) -> list[RefusalSummary]:
-    """Sums up the last day's refusals, as far as the user may read them."""
-    query = RefusalQuery(recent_days(now))
-    found = await if_allowed(read_refusals(visit, query, limit=MAX_REFUSALS))
-    return summarize(found.rows, quotas, now) if found else []
+    return _chosen(visit, items, expiring.cut_off, missing_refusals)
 
 
 async def _expiring(visit: Visit, scopes: Iterable[UsageQuery]) -> ChargedObjects:
@@ -131,10 +124,10 @@ async def _expiring(visit: Visit, scopes: Iterable[UsageQuery]) -> ChargedObject
     return ChargedObjects(objects, sorted({noun for part in found for noun in part.cut}))
 
 
-def _chosen(visit: Visit, found: Iterable[Item], cut_off: str) -> Attention:
+def _chosen(visit: Visit, found: Iterable[Item], cut_off: str, missing_refusals: str) -> Attention:
     items = attention.ranked(found)
     counts = Counter(item.topic for item in items)
     topic = visit.query.get("attention", "")
     if of_topic := [item for item in items if item.topic == topic]:
-        return Attention(of_topic[:MAX_LISTED], counts, topic, cut_off)
-    return Attention(attention.shortlist(items), counts, "", cut_off)
+        return Attention(of_topic[:MAX_LISTED], counts, topic, cut_off, missing_refusals)
+    return Attention(attention.shortlist(items), counts, "", cut_off, missing_refusals)

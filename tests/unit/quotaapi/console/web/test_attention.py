@@ -134,3 +134,13 @@ def test_a_department_comes_before_any_number_of_teams() -> None:
     items = items_for([*teams, department], *map(a_refusal, "abcdefg"), a_refusal("research", 5))
 
     assert items[0].subject == "garden-trial/research"
+
+
+@pytest.mark.parametrize("quota", ["class", ""])
+def test_the_many_namespaces_of_one_quota_do_not_crowd_out_another_quota(quota: str) -> None:
+    students = [a_refusal(quota, metadata={"namespace": f"student-{number}"}) for number in range(20)]
+    earlier = [a_refusal("vision", 90, metadata={"namespace": f"idle-{number}"}) for number in range(20)]
+
+    items = shortlist(items_for([], *students, *earlier, a_refusal("vision")))
+
+    assert [item.subject for item in items[:2]] == ["student-0", "lab"]
