@@ -92,8 +92,9 @@ def route_of(path: str) -> str:
 def test_without_money_the_overview_has_no_costs_and_does_not_add_up_overlapping_quotas(site) -> None:
     page = Reader(site.url, ADMIN)
 
-    assert [list(row) for row in page.rows()] == [["Quota", "GPUs", "CPUs", "Refusals"]] * 3
-    assert [row["GPUs"].split()[0] for row in page.rows()] == ["11", "10", "6"]
+    assert [list(row) for row in page.rows()] == [["Quota", "GPUs", "CPUs", "Refusals"]] * 4
+    assert [row["GPUs"].split()[0] for row in page.rows()] == ["11", "10", "6", "4"]
+    assert page.rows()[3]["Quota"].startswith("(no child quota)")
 
 
 def test_pods_are_not_grouped_by_creator(site) -> None:
