@@ -78,7 +78,7 @@ def change_of(write: ObjectWrite, kinds: ChargedKinds, views: ViewCache, referen
 
 
 def _lookup_of(change: ObjectChange) -> ChargePath | QuotaMove | None:
-    """Returns the part of a change that has to be told which quotas select which namespaces, if there is one."""
+    """Returns the part of a change that depends on the quotas' selectors, or None if nothing does."""
     if isinstance(change, ChargedChange) and change.uses_ledgers:
         return change.path
     return change.move if isinstance(change, QuotaChange) else None

@@ -115,7 +115,7 @@ class _Update(Generic[T]):
         self._has_read_from_etcd = False
 
     def turn(self) -> AbstractAsyncContextManager[None]:
-        """Waits for the other requests that are repeating their admission, if this one has to repeat it too."""
+        """Returns the lock that lets requests repeat their admission one at a time. A first admission needs none."""
         if not self._times_admitted:
             return nullcontext()
         return self._store.retries.setdefault(self._key, asyncio.Lock())
