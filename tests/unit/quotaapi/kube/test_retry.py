@@ -79,7 +79,7 @@ async def test_failed_reads_are_retried_with_growing_pauses_and_logged_once(what
 
 
 def test_each_new_cause_and_the_recovery_are_logged(caplog) -> None:
-    caplog.set_level(logging.INFO)
+    caplog.set_level(logging.INFO, logger="quotaapi.kube")
     retry = RetryPauses("it")
 
     pauses = [retry.failed(KubeUnavailable(why)) for why in ("away", "away", "refused")]
