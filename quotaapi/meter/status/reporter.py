@@ -26,6 +26,7 @@ from apis.garden.v1beta1.metering.meter_access import EXPRESSIONS_IGNORED, reads
 from apis.garden.v1beta1.metering.meter_status import (
     EARLIER_WRITES,
     EMERGENCY_SWITCH,
+    MAX_OVERDUE_QUOTAS,
     MAX_UNCOUNTED,
     MAX_UNPRICED,
     MAX_UNPRICED_MESSAGE,
@@ -39,7 +40,7 @@ from apis.garden.v1beta1.metering.meter_status import (
     is_silent,
     ready_condition,
 )
-from apis.garden.v1beta1.wire.common import RawCondition
+from apis.garden.v1beta1.wire.common import RawCondition, RawQuotaRef
 from apis.garden.v1beta1.wire.meter import RawMeterEntry, RawUncountedNamespace, RawUnpricedObject
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
@@ -330,6 +331,8 @@ class Reporter:
         }
         if name == PODS and self._may_evict():
             entry["mayEvict"] = True
+        if name == PODS and (overdue := self._overdue_evictions()):
+            entry["overdueEvictions"] = overdue
         if not self._settings.shoot and (gpus := self._inventory.gpus_through_dra()):
             entry["deviceClassMetrics"] = gpus
         # In a Shoot, the objects in excluded namespaces are still counted.
@@ -350,6 +353,14 @@ class Reporter:
             return known
         stored = self._stored()
         return stored is not None and stored.get("mayEvict", False)
+
+    def _overdue_evictions(self) -> list[RawQuotaRef]:
+        """Lists the quotas whose pods haven't stopped. Until this replica has checked, it returns the stored list."""
+        known = self._inventory.context.overdue_evictions
+        if known is not None:
+            return [{"namespace": key.namespace, "name": key.name} for key in sorted(known)[:MAX_OVERDUE_QUOTAS]]
+        stored = self._stored()
+        return stored.get("overdueEvictions", []) if stored else []
 
     def _write(self, entry: RawMeterEntry) -> None:
         if not self._inventory.membership_fault and not self._is_overruled(entry):

@@ -11,6 +11,7 @@ from admission.enforcement.verdict import MAX_NAMED, Verdict, combined
 from admission.enforcement.volume_checks import volume_metrics
 from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
+from apis.garden.v1beta1.metering.meter_status import MAX_OVERDUE_QUOTAS
 from tests.helpers.fakes.meter_states import HUB_UID, a_meter_state, state_in
 from tests.helpers.objects.admission_examples import record_of
 from tests.helpers.objects.builders import a_core, a_metered_cluster, a_profile, a_quota, an_entry
@@ -105,6 +106,25 @@ def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may
     quota["spec"]["budget"]["whenSpent"] = "Evict"
 
     assert judge(quota, {}, metering)[:2] == verdict
+
+
+@pytest.mark.parametrize(
+    ("overdue", "with_claims", "reason"),
+    [
+        (["sales"], {"west"}, "CannotEvict"),
+        (["sales"], {"east"}, "Metered"),
+        (["other"], {"west"}, "Metered"),
+        ([f"other-{number}" for number in range(MAX_OVERDUE_QUOTAS)], {"west"}, "CannotEvict"),
+    ],
+)
+def test_an_overdue_eviction_only_affects_its_own_quota(overdue, with_claims, reason) -> None:
+    late = an_entry(mayEvict=True, overdueEvictions=[{"namespace": "platform", "name": name} for name in overdue])
+    meters = {"pods": state_in(a_metered_cluster("east", an_entry(mayEvict=True)), a_metered_cluster("west", late))}
+    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC), clusters_under=lambda *_: with_claims)
+    quota = a_quota(name="sales", namespace="platform", scope="shared", metrics={"requests.cpu": "1"}, selects={})
+    quota["spec"]["budget"] = {"metrics": {"requests.cpu": "10"}, "whenSpent": "Evict"}
+
+    assert judge(quota, {}, metering).reason == reason
 
 
 def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Any, Final
 
+from apis.garden.v1beta1.common.fields import quota_reference
 from apis.garden.v1beta1.common.metric_names import MAX_NAME_LENGTH
 from apis.meta.abridging import abridged
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
@@ -64,6 +65,7 @@ MAX_UNPRICED_MESSAGE: Final = 512
 
 MAX_UNCONTROLLED: Final = 20
 MAX_CLASS_METRICS: Final = 16
+MAX_OVERDUE_QUOTAS: Final = 200
 
 MAX_UNCOUNTED: Final = 5000
 MAX_UNCOUNTED_LABELS: Final = 32
@@ -126,6 +128,12 @@ ENTRY = Struct(
         ),
         "mayEvict": Boolean(
             doc="True for the Meter `pods` if the meter has the permissions that `whenSpent: Evict` needs."
+        ),
+        "overdueEvictions": ListOf(
+            doc="For the Meter `pods`, the quotas with a pod that is still running long after it should have been "
+            f"evicted. If the list has {MAX_OVERDUE_QUOTAS} items, any quota may be affected.",
+            items=quota_reference("A quota whose budget is spent.", immutable=False),
+            max_items=MAX_OVERDUE_QUOTAS,
         ),
         "deviceClassMetrics": ListOf(
             doc="For the Meter `pods`, the GPU metrics for which the cluster has a DeviceClass. "

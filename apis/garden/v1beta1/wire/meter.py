@@ -2,7 +2,7 @@
 
 from typing import Required, TypedDict
 
-from apis.garden.v1beta1.wire.common import RawCondition, RawLabelSelector, RawObject
+from apis.garden.v1beta1.wire.common import RawCondition, RawLabelSelector, RawObject, RawQuotaRef
 
 
 class RawPrice(TypedDict, total=False):
@@ -76,6 +76,7 @@ class RawMeterEntry(TypedDict, total=False):
     conditions: list[RawCondition]
     sendsHeartbeats: bool
     mayEvict: bool
+    overdueEvictions: list[RawQuotaRef]
     deviceClassMetrics: list[str]
     excludedNamespaces: list[str]
     uncountedNamespaces: list[RawUncountedNamespace]

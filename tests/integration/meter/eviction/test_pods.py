@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
+from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.meter.eviction import pod_api
 from quotaapi.meter.eviction.evictor import Evictor
@@ -131,6 +132,30 @@ async def test_a_pod_that_does_not_stop_is_reported(scene: Scene, refused: list[
     await until(lambda: not scene.meter.service.inventories["pods"].objects.values)
     await scene.meter.run_for(0)
     assert gauge("overdue_evictions") == 0
+
+
+async def test_a_quota_is_not_enforced_while_a_policy_refuses_its_evictions(scene: Scene) -> None:
+    async def is_reported(expected: bool) -> bool:
+        (quota,) = await scene.api.items("Quota", scene.team)
+        return ("should have been evicted" in str(quota["status"]["conditions"])) == expected
+
+    scene.meter.cluster.refusals["eviction"] = KubeResponse(403, {"kind": "Status", "reason": "Forbidden"})
+    service = scene.meter.service
+    await scene.meter.run_for(GRACE + 300)
+    assert service.context.overdue_evictions == set()
+
+    await scene.meter.run_for(100)
+    await until(lambda: is_reported(True))
+
+    await until(lambda: "overdueEvictions" in str(service.context.membership.obj))
+    restarted = Evictor(service.context, service.inventories, SWITCH_PATH, time.monotonic)
+    await restarted.run_round()
+    assert service.context.overdue_evictions == {Key(scene.team, "quota")}
+
+    await scene.metered.delete_pod("web", scene.team)
+    await until(lambda: not service.inventories["pods"].objects.values)
+    await restarted.run_round()
+    await until(lambda: is_reported(False))
 
 
 async def test_a_pod_is_evicted_for_the_devices_that_are_reserved_for_it(
