@@ -6,7 +6,7 @@ that disagree don't flood the server.
 
 A refused claim makes the Meter unready, but only concerns the quotas of its namespace. The server relies on the
 meter in all other namespaces, so the reason `NotCharged` is only reported if nothing else is wrong. An overdue
-backlog is reported in the same way.
+backlog is reported in the same way, and so are objects that have waited too long to be counted against a new limit.
 
 In a large cluster, a higher price takes minutes to reach all claims. Once that is overdue, it only keeps the Meter
 unready if a quota limits `cost`, because all other limits are enforced in the meantime.
@@ -218,10 +218,9 @@ class Reporter:
         if has_webhook and self._in_force_since == math.inf:
             why = self._webhook_fault or "the webhook is being installed"
             return Readiness(False, "WebhookNotInForce", why)
-        overdue = self._overdue_namespaces()
-        if inventory.backlog and not overdue:
+        if inventory.backlog and not self._overdue_backlog():
             return _CHARGING
-        ready = self._readiness_in_effect(overdue)
+        ready = self._readiness_in_effect(self._overdue_namespaces())
         if self._is_stored_as_ready():
             return ready
         if has_webhook and time.monotonic() < self._in_force_since + self._settings.reservation_seconds:
@@ -257,6 +256,12 @@ class Reporter:
         return self._ready
 
     def _overdue_namespaces(self) -> Set[str]:
+        """Returns the namespaces with objects that should have been counted by now."""
+        cutoff = time.monotonic() - OVERDUE_SECONDS
+        late = {key.namespace for key, since in self._inventory.changes.newly_limited.items() if since <= cutoff}
+        return late.union(self._overdue_backlog())
+
+    def _overdue_backlog(self) -> Set[str]:
         """Returns the namespaces of an overdue backlog, if listing them keeps the other namespaces' quotas enforced."""
         names = self._inventory.backlog.all_namespaces
         if self._inventory.action == OBSERVE or self._settings.shoot or len(names) > MAX_UNCOUNTED:
@@ -281,7 +286,7 @@ class Reporter:
         return is_current and ready_condition(stored).get("reason") == self._ready.reason
 
     def _uncounted_namespaces(self, readiness: Readiness) -> list[RawUncountedNamespace]:
-        """Lists the namespaces with refused claims or an overdue backlog, or none if others may be affected too."""
+        """Lists the namespaces with refused or overdue claims, or none if others may be affected too."""
         if readiness.ready or self._settings.shoot or self._ready is _OBSERVING:
             return []
         context = self._inventory.context
