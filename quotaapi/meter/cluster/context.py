@@ -77,8 +77,8 @@ class MeterContext:
 
     `limited` contains the metrics that appear in quotas (see `limited_metrics`). `is_emergency` is true while
     the cluster's emergency switch is on, which turns off enforcement. `may_evict` says whether the meter has
-    permission to evict pods, and `overdue_evictions` has the quotas whose pods it has failed to stop. Both are None
-    until the evictor has checked.
+    permission to evict pods. `is_eviction_overdue` has an entry for each quota that may have pods to evict. Both are
+    None until the evictor has checked.
 
     Three callbacks report changes: `relabelled` for a namespace's labels, `limits_changed` for `limited`, and
     `shoot_changed` for the MeteredCluster and its Shoot. The `read_` methods bypass the informers, and raise KubeError.
@@ -100,7 +100,7 @@ class MeterContext:
         self.limited: frozenset[str] = frozenset()
         self.is_emergency = False
         self.may_evict: bool | None = None
-        self.overdue_evictions: set[Key] | None = None
+        self.is_eviction_overdue: Mapping[Key, bool] | None = None
         self.events = EventRecorder(cluster, utc_now, monotonic=time.monotonic)
         self.running_services = RunningServices(settings.unix_time)
         self.membership = Membership(server, settings, shoot_changed)

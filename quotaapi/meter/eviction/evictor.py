@@ -17,7 +17,6 @@ from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.metering.meter_status import is_emergency
 from apis.meta import metrics
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import list_at
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeError, KubeUnavailable
 from quotaapi.kube.keys import Key
@@ -118,21 +117,15 @@ class Evictor:
         await self._run_jobs(self._steps(spenders, unread))
         if pods and not pods.fault and self._context.may_evict is not None:
             await self._run_jobs(self._claim_updates(pods, unread))
-            self._context.overdue_evictions = self._overdue_quotas(pods, unread)
+            self._context.is_eviction_overdue = self._overdue_by_quota(unread)
         overdue = {target.uid for target, notice in self._notices.items() if notice.is_overdue}
         _OVERDUE.set(len(overdue))
 
-    def _overdue_quotas(self, pods: Inventory, unread: set[Key]) -> set[Key]:
-        """Returns the quotas to list in the cluster's status, so that they don't count as enforced.
-
-        A replica that has restarted doesn't know how long a pod has been due. So a listed quota stays in the list
-        until none of its pods is spending from an exhausted budget.
-        """
-        entry = self._context.membership.entry(pods.meter)
-        listed = {Key(**quota) for quota in list_at(entry, "overdueEvictions")}
-        spending = {target.cause.quota for target in self._notices}
+    def _overdue_by_quota(self, unread: set[Key]) -> dict[Key, bool]:
+        """Says for each quota that may have pods to evict whether one of them is known to be overdue."""
+        evicting = {target.cause.quota for target in self._notices}
         overdue = {target.cause.quota for target, notice in self._notices.items() if notice.is_overdue}
-        return overdue | (listed & (spending | unread))
+        return {quota: quota in overdue for quota in evicting | unread}
 
     async def _check_rights(self, now: float, *, is_needed: bool) -> None:
         if not is_needed and now < self._rights_checked + _IDLE_RIGHTS_SECONDS:

@@ -360,12 +360,18 @@ class Reporter:
         return stored is not None and stored.get("mayEvict", False)
 
     def _overdue_evictions(self) -> list[RawQuotaRef]:
-        """Lists the quotas whose pods haven't stopped. Until this replica has checked, it returns the stored list."""
-        known = self._inventory.context.overdue_evictions
-        if known is not None:
-            return [{"namespace": key.namespace, "name": key.name} for key in sorted(known)[:MAX_OVERDUE_QUOTAS]]
-        stored = self._stored()
-        return stored.get("overdueEvictions", []) if stored else []
+        """Lists the quotas whose pods should have stopped long ago.
+
+        A replica that has restarted doesn't know how long a pod has been due. So a quota stays in the stored list
+        until it has no more pods to evict.
+        """
+        entry = self._stored()
+        stored = entry.get("overdueEvictions", []) if entry else []
+        if (is_overdue := self._inventory.context.is_eviction_overdue) is None:
+            return stored
+        listed = {Key(quota["namespace"], quota["name"]) for quota in stored}
+        quotas = sorted(key for key in is_overdue if is_overdue[key] or key in listed)
+        return [{"namespace": key.namespace, "name": key.name} for key in quotas[:MAX_OVERDUE_QUOTAS]]
 
     def _write(self, entry: RawMeterEntry) -> None:
         if not self._inventory.membership_fault and not self._is_overruled(entry):

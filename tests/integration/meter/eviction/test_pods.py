@@ -142,19 +142,14 @@ async def test_a_quota_is_not_enforced_while_a_policy_refuses_its_evictions(scen
     scene.meter.cluster.refusals["eviction"] = KubeResponse(403, {"kind": "Status", "reason": "Forbidden"})
     service = scene.meter.service
     await scene.meter.run_for(GRACE + 300)
-    assert service.context.overdue_evictions == set()
+    assert service.context.is_eviction_overdue == {Key(scene.team, "quota"): False}
 
     await scene.meter.run_for(100)
     await until(lambda: is_reported(True))
 
-    await until(lambda: "overdueEvictions" in str(service.context.membership.obj))
-    restarted = Evictor(service.context, service.inventories, SWITCH_PATH, time.monotonic)
-    await restarted.run_round()
-    assert service.context.overdue_evictions == {Key(scene.team, "quota")}
-
     await scene.metered.delete_pod("web", scene.team)
     await until(lambda: not service.inventories["pods"].objects.values)
-    await restarted.run_round()
+    await scene.meter.run_for(0)
     await until(lambda: is_reported(False))
 
 

@@ -158,3 +158,23 @@ def test_the_largest_entries_are_shortened_to_what_the_server_accepts() -> None:
     assert len(encode(entries)) < MAX_CONTENT_BYTES
     assert entries[0] == small
     assert not is_partly_ready(entries[1])
+
+
+@pytest.mark.parametrize(
+    ("is_overdue", "expected"),
+    [
+        (None, ["listed"]),
+        ({Key("platform", "listed"): False, Key("platform", "new"): False}, ["listed"]),
+        ({Key("platform", "new"): True}, ["new"]),
+        ({}, []),
+    ],
+)
+def test_an_overdue_eviction_stays_listed_until_the_quota_has_no_pods_to_evict(is_overdue, expected) -> None:
+    inventory = an_inventory("Deny", [])
+    stored = an_entry(overdueEvictions=[{"namespace": "platform", "name": "listed"}])
+    inventory.context.membership.entry.return_value = stored
+    inventory.context.is_eviction_overdue = is_overdue
+
+    listed = reporter.Reporter(inventory, {}, Mock(), ())._overdue_evictions()
+
+    assert [quota["name"] for quota in listed] == expected
