@@ -125,6 +125,17 @@ async def test_the_time_since_a_retirement_is_only_a_gap_for_the_same_cluster(wo
     assert await bills_with_a_gap(world) == bills
 
 
+@pytest.mark.parametrize(("uid", "is_kept"), [("1", False), ("2", True)])
+async def test_a_retired_heartbeat_is_kept_until_the_same_cluster_returns(world: World, uid, is_kept) -> None:
+    sender = Sender("pods", "west")
+    await beat(world, uid="1")
+    await store_of(world).retire(sender)
+
+    await beat(world, uid=uid)
+
+    assert (sender.retired_key in world.registry.backend.records) == is_kept
+
+
 async def test_a_renamed_cluster_has_its_gap_although_another_took_its_old_name(world: World) -> None:
     await beat(world, name="old")
     await store_of(world).retire(Sender("pods", "old"))

@@ -39,6 +39,14 @@ def test_items_are_identified_by_all_their_keys_including_defaults() -> None:
     assert stated == {TCP: {".": {}, "f:on": {}, "f:port": {}}, UDP: {".": {}, "f:port": {}, "f:protocol": {}}}
 
 
+@pytest.mark.parametrize(
+    ("live", "applied", "merged"), [("axb", "abc", "axbc"), ("axby", "cab", "caxby"), ("axby", "ba", "xbya")]
+)
+def test_an_apply_keeps_other_items_in_place_as_far_as_its_own_order_allows(live, applied, merged) -> None:
+    names = compile_type(ListOf(items=String(), semantics=ListType.SET))
+    assert names.merge(list(live), list(applied)) == list(merged)
+
+
 def test_numbers_in_keys_are_ordered_as_numbers() -> None:
     owned = compile_type(PORTS).all_paths([{"port": 443}, {"port": 80}])
     assert list(owned) == [".", 'k:{"port":80,"protocol":"TCP"}', 'k:{"port":443,"protocol":"TCP"}']
