@@ -104,14 +104,14 @@ async def test_a_restart_of_etcd_leaves_no_outcome_unknown(
 
 
 async def test_an_epoch_bump_whose_answer_is_lost_is_repeated(etcd_process: EtcdProcess, prefix: str) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.2) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         start = (await stack.commits.commit(create("warm"))).revision
         proxy.hold_request(TXN)
         proxy.lose_answer_to(PUT)
-        committed = await stack.commits.commit(create("a"))
+        writing = asyncio.ensure_future(stack.commits.commit(create("a")))
+        await proxy.holding.wait()
+        proxy.cut()
+        committed = await writing
         assert proxy.lost.is_set()
         assert await writes(stack.store, start) == [committed.revision]
 
