@@ -78,7 +78,7 @@ class MeterContext:
     `limited` contains the metrics that appear in quotas (see `limited_metrics`). `is_emergency` is true while
     the cluster's emergency switch is on, which turns off enforcement. `may_evict` says whether the meter has
     permission to evict pods. `is_eviction_overdue` has an entry for each quota that may have pods to evict. Both are
-    None until the evictor has checked.
+    None if the evictor hasn't been able to check.
 
     Three callbacks report changes: `relabelled` for a namespace's labels, `limits_changed` for `limited`, and
     `shoot_changed` for the MeteredCluster and its Shoot. The `read_` methods bypass the informers, and raise KubeError.

@@ -118,6 +118,8 @@ class Evictor:
         if pods and not pods.fault and self._context.may_evict is not None:
             await self._run_jobs(self._claim_updates(pods, unread))
             self._context.is_eviction_overdue = self._overdue_by_quota(unread)
+        else:
+            self._context.is_eviction_overdue = None
         overdue = {target.uid for target, notice in self._notices.items() if notice.is_overdue}
         _OVERDUE.set(len(overdue))
 

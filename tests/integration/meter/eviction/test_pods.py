@@ -153,6 +153,17 @@ async def test_a_quota_is_not_enforced_while_a_policy_refuses_its_evictions(scen
     await until(lambda: is_reported(False))
 
 
+async def test_a_replica_that_cannot_see_the_pods_does_not_report_on_their_evictions(scene: Scene, monkeypatch) -> None:
+    await scene.meter.run_for(0)
+    before = scene.meter.service.context.is_eviction_overdue
+
+    monkeypatch.setattr("quotaapi.meter.inventory.cache.Inventory.fault", "cannot watch pods")
+    await scene.meter.run_for(0)
+
+    assert before
+    assert scene.meter.service.context.is_eviction_overdue is None
+
+
 async def test_a_pod_is_evicted_for_the_devices_that_are_reserved_for_it(
     scene: Scene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
