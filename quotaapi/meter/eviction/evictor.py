@@ -124,7 +124,7 @@ class Evictor:
         _OVERDUE.set(len(overdue))
 
     def _overdue_by_quota(self, unread: set[Key]) -> dict[Key, bool]:
-        """Says for each quota that may have pods to evict whether one of them is known to be overdue."""
+        """Returns the quotas that may have pods to evict. A quota's value is true if an eviction is overdue."""
         evicting = {target.cause.quota for target in self._notices}
         overdue = {target.cause.quota for target, notice in self._notices.items() if notice.is_overdue}
         return {quota: quota in overdue for quota in evicting | unread}
