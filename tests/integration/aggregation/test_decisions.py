@@ -133,7 +133,7 @@ async def test_a_write_is_logged_with_its_user_and_audit_id(server, cluster, use
     line = next(line for line in server.log().splitlines() if f"id-of-{namespace}" in line)
     assert f'verb="CREATE" URI="/apis/garden.sapcloud.io/v1beta1/{quotas}"' in line
     assert 'user="alice"' in line
-    assert line.endswith("resp=201")
+    assert "resp=201" in line.split()
 
 
 @pytest.mark.parametrize("verb", ["list", "watch"])

@@ -116,13 +116,14 @@ def test_every_request_is_logged_at_verbosity_3(tmp_path) -> None:
         lines = [line for line in server.log().splitlines() if "quotaapi.http: " in line]
 
     listed, absent = (line for line in lines if "/readyz" not in line)
-    assert re.match(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z I quotaapi\.http: HTTP ", listed)
+    # A request that happens to be slow is logged as a warning, with its steps at the end.
+    assert re.match(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z [IW] quotaapi\.http: HTTP ", listed)
     assert 'verb="LIST"' in listed
     assert f'URI="{GROUP_PATH}/{QUOTAS}?limit=7"' in listed
     assert 'user="admin"' in listed
     assert r'userAgent="an \"agent\""' in listed
-    assert listed.endswith("resp=200")
-    assert absent.endswith("resp=404")
+    assert "resp=200" in listed.split()
+    assert "resp=404" in absent.split()
 
 
 def test_the_startup_message_says_how_to_reach_the_server_and_what_is_not_checked(tmp_path) -> None:
