@@ -21,7 +21,7 @@ from tests.helpers.objects.builders import a_core
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 FAILURES = 18
-"""After this many failures, a controller waits for more than ten minutes."""
+"""After this many failures, a controller waits for over ten minutes, unless an earlier retry is still scheduled."""
 
 
 def failures(cluster: RealCluster, namespace: str) -> Counter[str]:
@@ -68,20 +68,27 @@ def test_the_printed_command_ends_the_backoff_after_an_outage(cluster, metering:
         assert kubectl_quota([f"--kubeconfig={member}", "-n", namespace, "why", workload]) == 0
         return commands_in(capsys.readouterr().out, namespace)
 
-    def run(command: str, pods: int) -> None:
+    def pods_of(name: str) -> int:
+        return sum(pod["metadata"]["name"].startswith(name) for pod in cluster.get("pods", "-n", namespace)["items"])
+
+    def run(command: str) -> None:
         subprocess.run(["sh", "-c", command], env=os.environ | {"KUBECONFIG": str(member)}, check=True, timeout=60)
-        cluster.wait(lambda: len(cluster.get("pods", "-n", namespace)["items"]) == pods)
 
     cluster.wait(have_failed_often)
     assert diagnosis().startswith("skipped")
-    meter.start()
+    # Otherwise, a retry that was scheduled after an early failure could create the pods before we look.
+    with cluster.controllers_paused():
+        meter.start()
+        findings = diagnosis()
+        (wake_web,) = why("deployment/web")
 
-    assert mentions(diagnosis(), f"Deployment/web in {namespace}", f"StatefulSet/db in {namespace}")
-    (command,) = why("deployment/web")
-    run(command, pods=2)
-    (command,) = commands_in(diagnosis(), namespace)
+    assert mentions(findings, f"Deployment/web in {namespace}", f"StatefulSet/db in {namespace}")
+    (wake_both,) = commands_in(findings, namespace)
+    run(wake_web)
+    cluster.wait(lambda: pods_of("web") == 2)
+    run(wake_both)
     # The StatefulSet's second pod waits for the first to become ready, which is not a backoff.
-    run(command, pods=3)
+    cluster.wait(lambda: pods_of("db") == 1)
     cluster.wait(lambda: namespace not in diagnosis())
     assert why("deployment/web") == why("statefulset/db") == []
 
