@@ -60,7 +60,8 @@ QUIET_SECONDS: Final = 3.0
 TRUST_READY_SECONDS: Final = 15.0
 """How long a replica may be unready before it overwrites a stored `Ready` condition.
 
-This keeps a restart from making the Meter unready. A replica that finds a backlog reports it immediately.
+This keeps a restart from making the Meter unready. A backlog is reported as soon as two rounds in a row have seen it.
+One round isn't enough, because during a list, a new claim can be missing from the cache for a moment.
 """
 
 OVERDUE_SECONDS: Final = 90.0
@@ -161,7 +162,7 @@ class Reporter:
                 is_still_refused = readiness.reason == NOT_CHARGED and is_partly_ready(self._stored())
                 if readiness.ready or is_still_refused:
                     self._good_until = instant + TRUST_READY_SECONDS
-                elif self._inventory.backlog:
+                elif self._backlog_since < instant:
                     self._good_until = instant
                 elif self._is_stored_as_ready() and instant < self._good_until:
                     continue

@@ -178,3 +178,29 @@ def test_an_overdue_eviction_stays_listed_until_the_quota_has_no_pods_to_evict(i
     listed = reporter.Reporter(inventory, {}, Mock(), ())._overdue_evictions()
 
     assert [quota["name"] for quota in listed] == expected
+
+
+@pytest.mark.parametrize(("rounds", "is_reported"), [(1, False), (2, True)])
+async def test_a_backlog_only_makes_a_meter_unready_in_its_second_round(monkeypatch, rounds, is_reported) -> None:
+    inventory = an_inventory("Deny", [Key("team", "pod")])
+    stored = {"name": "pods", "observedGeneration": 1, "conditions": [{"type": "Ready", "reason": "Charged"}]}
+    inventory.context.membership.entry.return_value = stored
+    clock = Clock()
+    last_round_at = clock.now + rounds * reporter.ROUND_SECONDS
+
+    async def sleep(seconds: float) -> None:
+        clock.now += seconds
+        if clock.now > last_round_at:
+            raise asyncio.CancelledError
+
+    monkeypatch.setattr(reporter, "time", Mock(monotonic=clock))
+    monkeypatch.setattr(reporter, "asyncio", Mock(sleep=sleep))
+    monkeypatch.setattr(ObjectCounter, "count", AsyncMock(return_value=(1, {}, {})))
+    monkeypatch.setattr(reporter.Reporter, "_write", write := Mock())
+    reporting = reporter.Reporter(inventory, {}, Mock(), ())
+    reporting.set_in_force(1, "")
+
+    with pytest.raises(asyncio.CancelledError):
+        await reporting.run()
+
+    assert write.called == is_reported
