@@ -98,7 +98,7 @@ def queries() -> Iterable[tuple[str, str]]:
 @pytest.mark.parametrize("query", [pytest.param(query, id=name) for name, query in queries()])
 async def test_a_query_of_a_dashboard_has_a_result(prometheus, query) -> None:
     """With all values of the dashboard's variables."""
-    query = query.replace("$__rate_interval", "20s").replace("$__range", "1h").replace("$job", JOB)
+    query = query.replace("$__rate_interval", "5m").replace("$__range", "1h").replace("$job", JOB)
 
     found = prometheus.query(re.sub(r"\$\w+", ".*", query))
 
