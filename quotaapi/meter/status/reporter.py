@@ -162,7 +162,7 @@ class Reporter:
                 is_still_refused = readiness.reason == NOT_CHARGED and is_partly_ready(self._stored())
                 if readiness.ready or is_still_refused:
                     self._good_until = instant + TRUST_READY_SECONDS
-                elif self._backlog_since < instant:
+                elif self._backlog_since < instant:  # The previous round saw a backlog too.
                     self._good_until = instant
                 elif self._is_stored_as_ready() and instant < self._good_until:
                     continue

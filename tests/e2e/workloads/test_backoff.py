@@ -76,7 +76,7 @@ def test_the_printed_command_ends_the_backoff_after_an_outage(cluster, metering:
 
     cluster.wait(have_failed_often)
     assert diagnosis().startswith("skipped")
-    # Otherwise, a retry that was scheduled after an early failure could create the pods before we look.
+    # Without this pause, a retry that is still scheduled could create the pods before doctor runs.
     with cluster.controllers_paused():
         meter.start()
         findings = diagnosis()
