@@ -193,16 +193,17 @@ async def test_thousands_of_idle_connections_do_no_harm(server: ServerProcess) -
     before = rss_megabytes(server.pid)
     writers: list[asyncio.StreamWriter] = []
     context = server.ssl_context()
+
+    async def connect() -> None:
+        _, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=context, server_hostname="127.0.0.1")
+        writers.append(writer)
+
     async with others_served(server):
         try:
             for _ in range(count // 50):
-                opened = await asyncio.gather(
-                    *(
-                        asyncio.open_connection("127.0.0.1", server.port, ssl=context, server_hostname="127.0.0.1")
-                        for _ in range(50)
-                    )
-                )
-                writers += [writer for _, writer in opened]
+                async with asyncio.TaskGroup() as group:
+                    for _ in range(50):
+                        group.create_task(connect())
             kib_per_connection = (rss_megabytes(server.pid) - before) * 1024 / len(writers)
             assert kib_per_connection < 200, f"{kib_per_connection:.0f} KiB for each connection"
         finally:
