@@ -25,6 +25,7 @@ if [[ $EUID -eq 0 ]]; then
     need debootstrap debootstrap
     need ip iproute2
     need curl curl
+    need faketime faketime
     if ((${#missing[@]})); then
         apt-get update -qq
         DEBIAN_FRONTEND=noninteractive apt-get install -qq -o Dpkg::Use-Pty=0 --no-install-recommends "${missing[@]}" >/dev/null
