@@ -88,7 +88,7 @@ etcd:
   quotaGiB: 2
   # Size of each volume in GiB. It must be at least four times `quotaGiB`, so that a restore fits. Cannot be changed later.
   volumeGiB: 8
-  # URLs of [your own etcd](docs/tasks/own-etcd.md), including ports. If set, the chart installs no etcd.
+  # URLs of [your own etcd](docs/tasks/etcd.md#use-your-own-etcd), including ports. If set, the chart installs no etcd.
   servers: []
   # Name of a Secret with the client certificate for your own etcd, in the keys `ca.crt`, `tls.crt` and `tls.key`.
   tlsSecret: ""
@@ -103,7 +103,7 @@ etcd:
   securityContext: {}
   containerSecurityContext: {}
 
-# Stop the servers and the meter, and start a pod in which you can [import data](docs/tasks/export.md#import-into-a-new-installation). Only for an installation without data.
+# Stop the servers and the meter, and start a pod in which you can [import data](docs/tasks/backup.md#import-into-a-new-installation). Only for an installation without data.
 importMode: false
 
 backup:

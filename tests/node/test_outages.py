@@ -116,11 +116,11 @@ def test_lost_data_is_imported_or_given_up(node: Node, team: Team, tmp_path: Pat
     prepare_clone(node, tmp_path)
     team.limit({"pods": "1"})
     assert team.create_pod("before", pod_spec()).returncode == 0
-    node.shell(example("docs/tasks/export.md", "export-chart"), cwd=tmp_path)
+    node.shell(example("docs/tasks/backup.md", "export-chart"), cwd=tmp_path)
     lose_all_data(node)
     until_first_error(node, "data is missing")
 
-    node.shell(example("docs/tasks/export.md", "import-in-place"), cwd=tmp_path)
+    node.shell(example("docs/tasks/backup.md", "import-in-place"), cwd=tmp_path)
     until(lambda: "used: pods=1, limited: pods=1" in team.create_pod("second", pod_spec()).stderr)
 
     lose_all_data(node)

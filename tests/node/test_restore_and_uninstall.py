@@ -177,11 +177,11 @@ def test_uninstalling_leaves_a_cluster_that_works_and_an_import_brings_everythin
     team.create()
     spend_and_get_a_grant(team)
     before = accounts(team)
-    node.shell(example("docs/tasks/export.md", "export-chart"), cwd=tmp_path)
+    node.shell(example("docs/tasks/backup.md", "export-chart"), cwd=tmp_path)
 
     uninstall_and_check_the_cluster(node, tmp_path)
     assert team.create_pod("second", pod_spec()).returncode == 0
-    node.shell(example("docs/tasks/export.md", "import-chart"), cwd=tmp_path)
+    node.shell(example("docs/tasks/backup.md", "import-chart"), cwd=tmp_path)
 
     until(team.charged_objects, {"first", "second"})
     assert accounts(team) == before

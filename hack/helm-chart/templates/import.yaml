@@ -1,5 +1,5 @@
 {{- if .Values.importMode }}
-# The pod in which you run `quotaapi import` (docs/tasks/export.md).
+# The pod in which you run `quotaapi import` (docs/tasks/backup.md).
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -61,7 +61,7 @@ def check_clusters(state: ClusterState) -> Iterator[Finding]:
         match = namespaces_condition(cluster)
         if match.get("status") == "False" and not shoot_of_cluster(cluster):
             problem = f"The cluster {_name(cluster)} reports that {match['message']}"
-            yield error(match["reason"], problem, 'See docs/reference/member-namespaces.md, "Mistakes".')
+            yield error(match["reason"], problem, 'See docs/reference/clusters.md, "Mistakes".')
     yield from _orphaned_accounts(state)
     yield from _orphaned_claims(state)
 

@@ -70,7 +70,7 @@ def free_space(etcd: EtcdProcess) -> None:
     """Runs the guide's commands for an etcd that the servers don't maintain."""
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     subprocess.run(
-        ["sh", "-ec", example("docs/tasks/own-etcd.md", "free-space")],
+        ["sh", "-ec", example("docs/tasks/etcd.md", "free-space")],
         env={**os.environ, "PATH": path, "ETCDCTL_ENDPOINTS": etcd.endpoint},
         timeout=SECONDS,
         check=True,

@@ -21,7 +21,7 @@ from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
-GUIDE = "docs/tasks/own-etcd.md"
+GUIDE = "docs/tasks/etcd.md"
 
 
 def job_arguments(values: dict[str, Any], volumes: dict[str, Path]) -> list[str]:
