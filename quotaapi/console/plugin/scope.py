@@ -20,7 +20,7 @@ from quotaapi.console.plugin.output.view import note
 from quotaapi.console.plugin.output.words import suggestion
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.bills import BillQuery, read_bill, read_quota_bills
-from quotaapi.console.readers.quota_reader import divisible_quotas, quota_in_report, team_quotas
+from quotaapi.console.readers.quota_reader import quota_in_report
 from quotaapi.console.readers.usage_reports import UsageQuery, read_quota_usages, read_usage
 from quotaapi.console.text.names import full_name
 from quotaapi.kube.errors import Forbidden
@@ -37,26 +37,6 @@ def choice_words(only: QuotaRef | LabelSelector) -> str:
 def namespace_filter(session: Session, only: Choice) -> str:
     """Returns the namespace to which `-n` narrows `--quota`, or an empty string unless the user gave both."""
     return session.namespace if session.is_explicit and isinstance(only, tuple) else ""
-
-
-async def departments(session: Session) -> list[QuotaRef]:
-    """Returns the quotas that a department admin divides in the session's namespace. Raises KubeError.
-
-    The result is empty for an administrator, who may divide every quota in any namespace.
-    """
-    if session.everywhere or await session.may_list_all("quotas"):
-        return []
-    return await divisible_quotas(session)
-
-
-async def teams(session: Session) -> list[QuotaRef]:
-    """Returns the namespace's quotas whose reports the user may read, but that they don't manage. Raises KubeError."""
-    found = []
-    for quota in await team_quotas(session):
-        listed = await if_allowed(session.items("quotas", quota.namespace, f"metadata.name={quota.name}"))
-        if listed is None and await quota_in_report(session, quota) and quota not in await departments(session):
-            found.append(quota)
-    return found
 
 
 async def chosen_quotas(session: Session, only: Choice = None) -> list[RawQuota] | None:
@@ -98,7 +78,7 @@ async def chosen_bills(session: Session, only: Choice, query: BillQuery) -> list
         return [await read_bill(session, replace(query, quota=key)) for key in await _topmost(session, only)]
     if session.everywhere and (whole := await if_allowed(read_bill(session, query))):
         return [whole]
-    return await read_quota_bills(session, query, await departments(session))
+    return await read_quota_bills(session, query)
 
 
 async def chosen_usages(session: Session, only: Choice, query: UsageQuery) -> list[UsageReport]:
@@ -118,7 +98,7 @@ async def chosen_usages(session: Session, only: Choice, query: UsageQuery) -> li
     own = await if_allowed(read_usage(session, replace(query, namespace=session.namespace)))
     if own and session.everywhere:
         return [own]
-    of_quotas = await read_quota_usages(session, query, await departments(session))
+    of_quotas = await read_quota_usages(session, query)
     reports = [own, *of_quotas] if own else of_quotas
     if text := partial_note(scope_words("", session.namespace), [report.coverage for report in reports]):
         note(text)

@@ -101,6 +101,9 @@ class Session:
         """Reports whether the user is known to have permission to list a resource in all namespaces."""
         return bool(await is_allowed(self.client, verb="list", resource=plural))
 
+    async def is_administrator(self) -> bool:
+        return await self.may_list_all("quotas")
+
     def within(self, namespace: str) -> "Session":
         """Returns a session for another namespace, over the same connection."""
         return Session(self.client, namespace, self.clock)

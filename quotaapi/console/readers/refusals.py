@@ -124,13 +124,13 @@ async def read_refusals(asker: Asker, query: RefusalQuery, *, limit: int = 0) ->
     return _merged(query, await _answers(asker, _request(query, limit=limit)), limit)
 
 
-async def read_managed_refusals(asker: Asker, query: RefusalQuery, others: Iterable[QuotaRef]) -> Refusals | None:
+async def read_managed_refusals(asker: Asker, query: RefusalQuery, *, with_teams: bool) -> Refusals | None:
     """Returns the refusals in the query's namespace, and under the quotas that `read_topmost_quotas` finds.
 
     Returns None if the user may read neither. Raises KubeError.
     """
     request = _request(query)
-    answers = await read_topmost_quotas(asker, replace(request, namespace=""), others)
+    answers = await read_topmost_quotas(asker, replace(request, namespace=""), with_teams=with_teams)
     if own := await if_allowed(read_report(asker, request)):
         answers.insert(0, own)
     return _merged(query, answers) if answers else None

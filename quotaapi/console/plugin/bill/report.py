@@ -18,7 +18,7 @@ from quotaapi.console.model.line_items import quantity_decimals
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.output.view import Row, View, note
 from quotaapi.console.plugin.quotas.overview import access_advice, elsewhere, no_access, place
-from quotaapi.console.plugin.scope import Choice, chosen_bills, departments, namespace_filter
+from quotaapi.console.plugin.scope import Choice, chosen_bills, namespace_filter
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.ranking import TOTAL
 from quotaapi.console.readers.bills import BillQuery, later_pages, read_bill, read_quota_bills
@@ -66,7 +66,7 @@ async def _bills_of_namespace(session: Session, query: BillQuery) -> list[Bill]:
     own = await if_allowed(read_bill(session, replace(query, namespace=session.namespace)))
     if own is not None and own.rows:
         return [own]
-    return await read_quota_bills(session, query, await departments(session)) or ([own] if own else [])
+    return await read_quota_bills(session, query) or ([own] if own else [])
 
 
 async def _print_notes(session: Session, bills: Sequence[Bill], period: DayRange) -> None:

@@ -25,7 +25,7 @@ from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quo
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.quotas.tree import print_tree
 from quotaapi.console.plugin.refusals import mention_recent, print_urgent, read_recent
-from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, teams, warn_of_unread
+from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import Tree, read_trees
@@ -64,8 +64,8 @@ async def show(session: Session, view: View, only: Choice) -> None:
     warn_of_unenforced(everything)
     summaries = await read_summaries(session, quotas or (), only_totals=only_lists_quotas and not only)
     trees = await read_trees(session, quotas or ()) if session.namespace else []
-    own_teams = await teams(session) if applied else []
-    refusals = [] if only else await read_recent(session, [*_with_usage(summaries, trees), *(applied or ())], own_teams)
+    own_teams = await _led_teams(session) if applied else []
+    refusals = [] if only else await read_recent(session, [*_with_usage(summaries, trees), *(applied or ())])
     print_urgent(session, view, refusals)
     if applied:
         await _print_namespaces(session, view, applied, bindings)
@@ -77,6 +77,12 @@ async def show(session: Session, view: View, only: Choice) -> None:
     for team in own_teams:
         view.remark(f"To see the whole team, use `--quota {team}` with top, refusals or report.")
     await _explain_empty_output(session, only, everything)
+
+
+async def _led_teams(session: Session) -> list[QuotaRef]:
+    """Returns those of the user's teams whose reports they may read."""
+    mine = await quota_reader.my_quotas(session)
+    return [team for team in mine.teams if await quota_reader.quota_in_report(session, team)]
 
 
 def _with_usage(summaries: Iterable[QuotaSummary], trees: Iterable[Tree]) -> Iterator[RawAnyQuota]:

@@ -4,6 +4,7 @@ from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from typing import Generic
 
+from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from quotaapi.console.client.calls import if_allowed
@@ -73,7 +74,7 @@ async def choose(visit: Visit, filters: Filters, reports: Sequence[ReportT], plu
     quotas = None
     names_descendants = report.quota and report.group_by == BY_QUOTA
     if names_descendants and not await visit.may("list", plural, report.namespace):
-        quotas = {report.quota, *map(full_name, await quota_reader.own_quotas(visit))}
+        quotas = {report.quota, *map(full_name, await quota_reader.stored_quotas(visit))}
     return Breakdown(filters, report, reports, quotas)
 
 
@@ -100,9 +101,12 @@ async def team_links(visit: Visit, namespace: str) -> dict[str, dict[str, str]]:
     They are for the quotas of `namespace` or, if that is empty, of the user's home. Administrators get none,
     because they reach those reports from the overview.
     """
+    namespace = namespace or visit.home
+    if visit.everywhere or not namespace:
+        return {}
     period = {name: visit.query.get(name) for name in PERIOD_PARAMETERS}
     found = {}
-    for quota in await quota_reader.team_quotas(visit, namespace):
+    for quota in map(quota_of, await quota_reader.listed_applied(visit, namespace) or ()):
         links = {}
         if await visit.may("get", "quotas/usage", *quota):
             links["Limits"] = f"/quotas/{quota}"

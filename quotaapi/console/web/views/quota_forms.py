@@ -51,9 +51,10 @@ async def create(visit: Visit) -> Screen:
     """
     visit.form.setdefault("spec.scope", "shared")
     if not visit.posted:
-        quotas = [quota for quota in await quota_reader.own_quotas(visit) if selector_of(quota) is not None]
+        mine = await quota_reader.my_quotas(visit)
+        quotas = [quota for quota in mine.stored if selector_of(quota) is not None]
         parents = {str(key) for quota in quotas if (key := parent_of(quota))}
-        parents = parents or set(map(str, await quota_reader.divisible_quotas(visit)))
+        parents = parents or set(map(str, mine.divisible))
         is_department_admin = len(parents) == 1 and not await visit.may("update", "quotas")
         parent = visit.query.get("parent", min(parents) if is_department_admin else "")
         visit.form[PARENT] = parent
@@ -162,9 +163,9 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
         hints = {metric: "" for metric in sorted(named) if metric not in TEAM_METRICS} | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
     namespace = visit.form.get("metadata.namespace", "")
-    quotas = await quota_reader.own_quotas(visit)
-    parents = {*filter(None, map(parent_of, quotas)), *await quota_reader.divisible_quotas(visit)}
-    parents.update(QuotaRef.to(quota) for quota in quotas if quota["spec"]["scope"] == Scope.SHARED)
+    mine = await quota_reader.my_quotas(visit)
+    shared = (QuotaRef.to(quota) for quota in mine.stored if quota["spec"]["scope"] == Scope.SHARED)
+    parents = {*mine.departments, *shared}
     return Screen(
         "quota_form",
         selects=selects,

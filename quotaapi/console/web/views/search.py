@@ -63,7 +63,7 @@ async def _quotas(visit: Visit) -> list[Cell]:
     """Returns a cell for each of the user's own quotas, and for each quota that applies to their namespace."""
     applied = await quota_reader.listed_applied(visit, visit.home) if visit.home else None
     cells = {}
-    for quota in (*(applied or ()), *await quota_reader.own_quotas(visit)):
+    for quota in (*(applied or ()), *await quota_reader.stored_quotas(visit)):
         reference = cast("RawQuotaRef | None", quota["spec"].get("quotaRef"))
         name = "{namespace}/{name}".format_map(reference or quota["metadata"])
         link = f"/namespaces/{visit.home}" if reference else f"/quotas/{name}"

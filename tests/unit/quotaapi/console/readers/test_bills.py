@@ -61,9 +61,9 @@ class Answers:
     timeout_seconds: float = 1.0
 
     async def request(
-        self, _method: str, path: str, _body: object, *, query: Mapping[str, str], **_options: object
+        self, _method: str, path: str, _body: object, *, query: Mapping[str, str] | None = None, **_options: object
     ) -> KubeResponse:
-        key = path.removeprefix(f"{GROUP_PATH}/") + query.get("continue", "")
+        key = path.removeprefix(f"{GROUP_PATH}/") + (query or {}).get("continue", "")
         if key not in self.bodies:
             raise Forbidden(key, KubeResponse(403, {}))
         return KubeResponse(200, self.bodies[key])

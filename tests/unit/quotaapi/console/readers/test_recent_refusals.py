@@ -39,6 +39,9 @@ class User:
     home = "owners"
     everywhere = False
 
+    async def is_administrator(self) -> bool:
+        return False
+
     async def items(self, plural: str, *_: str) -> list[Object]:
         return list(QUOTAS.values()) if plural == "quotas" else []
 
