@@ -166,7 +166,7 @@ def refusals_key(day: date, namespace: str = "") -> str:
 
 
 def refusal_index_prefix(day: date, quota: str = "") -> str:
-    """Returns the key prefix for the index of the namespaces that a quota or its descendants refused on one day.
+    """Returns the key prefix for the index of the namespaces whose refusals on one day name a quota.
 
     An entry's key is this prefix followed by the namespace. `quota` is given as `namespace/name`. If it is empty, the
     prefix covers all quotas.

@@ -26,7 +26,8 @@ NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
 def a_subject(action: Action, quota: int, workload: int, uid: str) -> Subject:
     lineage = (QuotaIdentity("platform/all", "0"), QuotaIdentity(f"leads/team-{quota}", "1"))
-    return Subject(action, uid, (RecordedCause(lineage, "cpu", "QuotaExceeded"),), f"Job/{workload}")
+    descendants = tuple(QuotaIdentity(f"leads/group-{number}", "2") for number in range(workload % 3))
+    return Subject(action, uid, (RecordedCause(lineage, "cpu", "QuotaExceeded", descendants),), f"Job/{workload}")
 
 
 SUBJECTS = st.builds(

@@ -22,8 +22,8 @@ choose the names of quotas. When the record fills up, its rows get less detailed
 stored ones.
 
 **A row records whom it belongs to.** It contains the uid of its namespace, and the names and uids of each
-quota and its ancestors at that time. Creating, deleting or moving quotas later therefore doesn't reveal the
-row to anyone new.
+exceeded quota, of its ancestors, and of its descendants that selected the namespace at that time. Creating,
+deleting or moving quotas or namespaces later therefore doesn't reveal the row to anyone new.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -74,12 +74,26 @@ class RecordedCause:
     """A limit or budget that a request exceeded.
 
     `lineage` is the path from the top-level quota down to the quota that sets the limit or budget. It is empty
-    for the maximum number of a namespace's claims, which no quota sets.
+    for the maximum number of a namespace's claims, which no quota sets. `descendants` are the quotas below that
+    quota that selected the namespace. There are at most `selection.MAX_CHILD_QUOTAS` of them.
     """
 
     lineage: tuple[QuotaIdentity, ...]
     metric: str = ""
     reason: str = ""
+    descendants: tuple[QuotaIdentity, ...] = ()
+
+    def encode(self) -> Object:
+        encoded = {"lineage": list(map(list, self.lineage)), "metric": self.metric, "reason": self.reason}
+        if self.descendants:
+            encoded["descendants"] = list(map(list, self.descendants))
+        return encoded
+
+    @classmethod
+    def decode(cls, encoded: Object) -> "RecordedCause":
+        lineage = tuple(map(QuotaIdentity._make, encoded["lineage"]))
+        descendants = tuple(map(QuotaIdentity._make, encoded.get("descendants", ())))
+        return cls(lineage, encoded["metric"], encoded["reason"], descendants)
 
 
 @valueclass
@@ -95,28 +109,25 @@ class Subject:
     causes: tuple[RecordedCause, ...] = ()
     workload: str = ""
 
+    @property
+    def has_all_causes(self) -> bool:
+        """Whether it is certain that `causes` has every limit and budget that the requests exceeded."""
+        return bool(self.workload) and len(self.causes) < MAX_CAUSES
+
     def remainder(self) -> "Subject":
         """Returns a copy of the subject that omits the workload and the metrics.
 
         The copy is used once all rows for individual workloads are taken.
         """
-        lineages = sorted({cause.lineage for cause in self.causes if cause.lineage})
-        return replace(self, causes=tuple(map(RecordedCause, lineages)), workload="")
-
-    def quotas(self) -> set[str]:
-        """Returns the `namespace/name` of each quota that was exceeded, and of its ancestors."""
-        return {quota.name for cause in self.causes for quota in cause.lineage}
+        causes = {replace(cause, metric="", reason="") for cause in self.causes if cause.lineage}
+        return replace(self, causes=tuple(sorted(causes, key=lambda cause: cause.lineage)), workload="")
 
     def encode(self) -> Object:
-        causes = [
-            {"lineage": list(map(list, cause.lineage)), "metric": cause.metric, "reason": cause.reason}
-            for cause in self.causes
-        ]
         return {
             "action": self.action.value,
             "namespaceUID": self.namespace_uid,
             "workload": self.workload,
-            "causes": causes,
+            "causes": [cause.encode() for cause in self.causes],
         }
 
 
@@ -168,7 +179,8 @@ class DayRefusals:
 
     def quotas(self) -> set[str]:
         """Returns the `namespace/name` of each quota whose index must lead to this record."""
-        return {quota for subject in self.rows for quota in subject.quotas()}
+        causes = (cause for subject in self.rows for cause in subject.causes)
+        return {quota.name for cause in causes for quota in (*cause.lineage, *cause.descendants)}
 
     def _fits(self, subject: Subject, max_rows: int) -> bool:
         if subject in self.rows:
@@ -196,10 +208,7 @@ def _encode_row(subject: Subject, tally: Tally) -> Object:
 
 
 def _decode_row(row: Object) -> tuple[Subject, Tally]:
-    causes = tuple(
-        RecordedCause(tuple(map(QuotaIdentity._make, cause["lineage"])), cause["metric"], cause["reason"])
-        for cause in row["causes"]
-    )
+    causes = tuple(map(RecordedCause.decode, row["causes"]))
     subject = Subject(Action(row["action"]), row["namespaceUID"], causes, row["workload"])
     amounts = {metric: nanos_of(text) for metric, text in row.get("maxRequested", {}).items()}
     return subject, Tally(row["count"], parse_rfc3339(row["lastTime"]), amounts)
@@ -246,7 +255,7 @@ class Excess:
         by_quota: dict[tuple[QuotaIdentity, ...], list[RecordedCause]] = {}
         for shortage in shortages:
             lineage = self._lineage(shortage)
-            cause = RecordedCause(lineage, shortage.name, shortage.reason)
+            cause = RecordedCause(lineage, shortage.name, shortage.reason, self._descendants(shortage))
             by_quota.setdefault(lineage, []).append(cause)
         ranked = {
             (rank, len(lineage), lineage): cause
@@ -257,6 +266,15 @@ class Excess:
 
     def _lineage(self, shortage: Shortage) -> tuple[QuotaIdentity, ...]:
         return tuple(reversed(list(self._upwards(shortage.quota))))
+
+    def _descendants(self, shortage: Shortage) -> tuple[QuotaIdentity, ...]:
+        exceeded = str(shortage.quota)
+        below = (
+            QuotaIdentity(str(quota.ref), quota.uid)
+            for quota in self.quotas
+            if quota.parent and any(ancestor.name == exceeded for ancestor in self._upwards(quota.parent))
+        )
+        return tuple(sorted(below))
 
     def _upwards(self, name: QuotaRef | None) -> Iterator[QuotaIdentity]:
         quotas = {quota.ref: quota for quota in self.quotas}

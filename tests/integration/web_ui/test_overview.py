@@ -168,7 +168,7 @@ def _refusals(site: Installation) -> None:
         (DEPARTMENT_ADMIN, "sales-leads", "finance/sales", {"shop": "1"}),
     ],
 )
-def test_the_number_of_refusals_leads_to_exactly_those_refusals(
+def test_the_number_of_refusals_leads_to_those_refusals_and_the_parents(
     site, user: str, home: str, quota: str, expected: dict[str, str]
 ) -> None:
     page = Reader(site.url, site.user(user), f"/?namespace={home}")
@@ -177,7 +177,8 @@ def test_the_number_of_refusals_leads_to_exactly_those_refusals(
     page.press(number)
 
     assert int(number) == sum(map(int, expected.values()))
-    assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected
+    by_parent = {"train": "1"} if quota == "leads/vision" else {}
+    assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected | by_parent
 
 
 @pytest.mark.usefixtures("_refusals")

@@ -23,3 +23,4 @@ class RawRefusal(RawObject, total=False):
     action: str
     count: int
     lastTime: str
+    resolved: bool

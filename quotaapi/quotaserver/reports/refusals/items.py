@@ -14,7 +14,7 @@ from apis.meta.values import Object
 from quotaapi.quotaserver.reports.refusals.rows import Row
 
 
-def row_item(day: date, row: Row) -> Object:
+def row_item(day: date, row: Row, *, is_resolved: bool) -> Object:
     """Returns the Refusal for one workload on one day."""
     first, *others = [_cause_fields(cause, row.tally) for cause in row.subject.causes] or [{}]
     return {
@@ -24,6 +24,7 @@ def row_item(day: date, row: Row) -> Object:
         **first,
         **({"alsoExceeded": others} if others else {}),
         **_tally_fields(row.subject.action, row.tally),
+        **({"resolved": True} if is_resolved else {}),
     }
 
 

@@ -15,6 +15,7 @@ from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
 from apis.garden.v1beta1.reports.refusal import DEFAULT_DAYS, KEPT_DAYS
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
+from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.parameters import (
     day_range,
     grouping_parameter,
@@ -23,6 +24,7 @@ from quotaapi.quotaserver.reports.parameters import (
     limit_parameter,
 )
 from quotaapi.quotaserver.reports.refusals.items import row_item, sum_item
+from quotaapi.quotaserver.reports.refusals.resolution import CurrentQuotas
 from quotaapi.quotaserver.reports.refusals.rows import Row, read_rows
 from quotaapi.quotaserver.reports.scope import ReportScope
 from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest
@@ -89,7 +91,12 @@ async def _newest_rows(sources: ReportSources, asked: _RefusalQuery) -> ReportPa
             _, last = found[asked.limit - 1]
             following = f"{_seconds(last)}.{last.namespace}.{last.position}"
             break
-    return ReportPage([row_item(day, row) for day, row in found[: asked.limit]], following)
+    quotas = CurrentQuotas(sources)
+    items = []
+    for day, row in found[: asked.limit]:
+        await pause()
+        items.append(row_item(day, row, is_resolved=quotas.is_resolved(row)))
+    return ReportPage(items, following)
 
 
 def _seconds(row: Row) -> int:
@@ -100,6 +107,17 @@ def _newest_first(row: Row) -> tuple[int, str, int]:
     return -_seconds(row), row.namespace, row.position
 
 
+def _counting_quotas(scope: ReportScope, row: Row) -> set[str]:
+    """Returns the quotas whose sums include a row: the exceeded ones and their ancestors, or "" if it names none.
+
+    A quota's report has no sums for the quotas above it, because it only has a part of their refusals.
+    """
+    lineages = [[quota.name for quota in cause.lineage] for cause in row.subject.causes]
+    if scope.quota:
+        return {name for lineage in lineages if scope.quota in lineage for name in lineage}
+    return {name for lineage in lineages for name in lineage} or {""}
+
+
 async def _sums(sources: ReportSources, asked: _RefusalQuery) -> ReportPage:
     last_group, _, last_action = asked.token.rpartition(".")
     if asked.token and last_action not in list(Action):
@@ -108,7 +126,7 @@ async def _sums(sources: ReportSources, asked: _RefusalQuery) -> ReportPage:
     sums: dict[tuple[str, Action], Tally] = {}
     for day in asked.days:
         async for row in _rows(sources, asked, day):
-            groups = (row.subject.quotas() or {""}) if by_quota else {row.namespace}
+            groups = _counting_quotas(asked.scope, row) if by_quota else {row.namespace}
             for group in groups:
                 key = (group, row.subject.action)
                 sums[key] = row.tally.without_amounts().plus(sums.get(key))

@@ -1,18 +1,20 @@
 """Reads one day's recorded refusals (`refusal_records`) from etcd, as far as a scope may see them.
 
-A report for one quota names only that quota and its descendants. A quota counts as a descendant if it was one at the
-time of the refusal.
+A report for one quota has the refusals by that quota and its descendants. In the namespaces that the quota selected,
+it also has the refusals by its ancestors. It names no other quota. What counts is how quotas and namespaces were
+related at the time of the refusal.
 
 Only a report for the whole cluster reads the records of all namespaces. For a quota, an index says which namespaces
 to read, so one team's refusals don't slow down the reports of others.
 """
 
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import date
+from functools import reduce
 from typing import Final, NamedTuple
 
-from admission.quota.history.refusal_records import DayRefusals, Subject, Tally
+from admission.quota.history.refusal_records import DayRefusals, QuotaIdentity, RecordedCause, Subject, Tally
 from apis.garden.storage_keys import refusal_index_prefix, refusals_key
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at
@@ -29,13 +31,14 @@ class Row(NamedTuple):
     """The count of similar refusals in one namespace on one day.
 
     `subject` only names the quotas that the client may see. `position` numbers the namespace's visible rows, and
-    doesn't change as more are added.
+    doesn't change as more are added. `recorded` has the stored rows that this one adds up, with all of their quotas.
     """
 
     namespace: str
     position: int
     subject: Subject
     tally: Tally
+    recorded: Mapping[Subject, Tally]
 
 
 async def read_rows(sources: ReportSources, scope: ReportScope, day: date) -> AsyncIterator[Row]:
@@ -46,12 +49,12 @@ async def read_rows(sources: ReportSources, scope: ReportScope, day: date) -> As
             if scope.label and not await _has_label(sources, _namespace_of(record), *scope.label):
                 continue
             # Merge the rows that differ only in details that the client may not see.
-            rows: dict[Subject, Tally] = {}
+            rows: dict[Subject, dict[Subject, Tally]] = {}
             for subject, tally in DayRefusals.of_record(record).rows.items():
                 if (visible := _visible(scope, subject)) is not None:
-                    rows[visible] = tally.plus(rows.get(visible))
-            for position, (subject, tally) in enumerate(rows.items()):
-                yield Row(_namespace_of(record), position, subject, tally)
+                    rows.setdefault(visible, {})[subject] = tally
+            for position, (subject, recorded) in enumerate(rows.items()):
+                yield Row(_namespace_of(record), position, subject, reduce(Tally.plus, recorded.values()), recorded)
 
 
 async def _has_label(sources: ReportSources, name: str, key: str, value: str) -> bool:
@@ -85,12 +88,25 @@ def _visible(scope: ReportScope, subject: Subject) -> Subject | None:
     """Returns the subject with only the quotas that are in the scope, or None if the whole row is outside it."""
     if scope.namespace_uid and subject.namespace_uid not in ("", scope.namespace_uid):
         return None
-    if not scope.quota:
-        return subject
     causes = tuple(
-        replace(cause, lineage=cause.lineage[depth:])
+        RecordedCause(lineage, cause.metric, cause.reason)
         for cause in subject.causes
-        for depth, quota in enumerate(cause.lineage)
-        if quota.name == scope.quota and scope.quota_uid in ("", quota.uid)
+        if (lineage := _visible_lineage(scope, cause)) is not None
     )
-    return replace(subject, causes=causes) if causes else None
+    return replace(subject, causes=causes) if causes or not scope.quota else None
+
+
+def _visible_lineage(scope: ReportScope, cause: RecordedCause) -> tuple[QuotaIdentity, ...] | None:
+    """Returns the part of a cause's lineage that the scope may see, or None if the cause is hidden."""
+    if not scope.quota:
+        return cause.lineage
+    for depth, quota in enumerate(cause.lineage):
+        if _is_quota_of(scope, quota):
+            return cause.lineage[depth:]
+    if any(_is_quota_of(scope, quota) for quota in cause.descendants):
+        return cause.lineage[-1:]
+    return None
+
+
+def _is_quota_of(scope: ReportScope, quota: QuotaIdentity) -> bool:
+    return quota.name == scope.quota and scope.quota_uid in ("", quota.uid)

@@ -8,6 +8,7 @@ from unittest.mock import patch
 import pytest
 import pytest_asyncio
 
+from admission.quota.history.refusal_records import MAX_CAUSES
 from apis.garden.storage_keys import REFUSALS, refusals_key
 from apis.garden.v1beta1.reports.refusal import KEPT_DAYS, MAX_WORKLOAD_ROWS, REFUSAL
 from apis.meta.encoding.codec import Decoded
@@ -25,6 +26,7 @@ from tests.helpers.objects.builders import a_claim, a_meter, a_quota
 
 RESEARCH = "platform/research"
 VISION = "leads/vision"
+SPEECH = "leads/speech"
 AUDIT = "finance/audit"
 
 
@@ -62,6 +64,18 @@ async def attempt(world: World, *claims: Object, dry_run: bool = False) -> None:
                 USER, claim["metadata"]["namespace"], Decoded(claim), WriteOptions(dry_run=dry_run)
             )
     await world.registry.recorder.flush()
+
+
+async def edit(world: World, quota: str, **spec: object) -> None:
+    quotas = world.registry.served["quotas"]
+    namespace, name = quota.split("/")
+    changed = (await quotas.get(namespace, name)).object()
+    changed["spec"] |= spec
+    await quotas.update(USER, namespace, name, Decoded(changed), WriteOptions())
+
+
+async def fill_department(world: World) -> None:
+    await world.have(a_pod("filler", "speech", cpu="10"))
 
 
 async def listed(world: World, parameters: str = "", **scope: str) -> list[Object]:
@@ -193,7 +207,7 @@ async def test_a_claim_that_a_warning_meter_will_admit_is_recorded_as_a_warning(
     assert fields([pod, *pod["alsoExceeded"]], "quota") == [(AUDIT,), (VISION,)]
 
 
-async def test_the_right_of_a_quota_names_only_it_and_its_descendants(world: World) -> None:
+async def test_the_right_of_a_quota_names_no_unrelated_quota(world: World) -> None:
     await world.have(a_meter(action="Warn"))
     await attempt(world, a_pod("a", "vision", cpu="11"), a_pod("b", "speech", cpu="11"))
     await attempt(world, a_pod("c", "vision", cpu="5"))
@@ -202,18 +216,170 @@ async def test_the_right_of_a_quota_names_only_it_and_its_descendants(world: Wor
     sums = await listed(world, "groupBy=quota", quota=VISION)
     of_department = await listed(world, "namespace=vision", quota=RESEARCH)
 
-    assert fields(of_team, "namespace", "quota", "count") == [("vision", VISION, 2)]
+    assert fields(of_team, "namespace", "quota", "count") == [("vision", RESEARCH, 1), ("vision", VISION, 1)]
     assert fields(sums, "quota", "count") == [(VISION, 2)]
-    assert "alsoExceeded" not in of_team[0]
+    assert fields(of_team[0]["alsoExceeded"], "quota") == [(VISION,)]
     assert fields(of_department, "quota") == [(RESEARCH,), (VISION,)]
-    assert "audit" not in str(of_department)
+    assert "audit" not in str(of_department + of_team)
     assert await listed(world, "namespace=speech", quota=VISION) == []
     assert fields(await listed(world, "groupBy=namespace", quota=VISION), "namespace") == [("vision",)]
     assert fields(await listed(world, f"quota={RESEARCH}", within="speech"), "namespace") == [("speech",)]
 
 
-async def test_a_new_quota_does_not_see_the_refusals_of_its_namesake(world: World) -> None:
+async def test_a_quota_has_the_refusals_by_all_its_ancestors_in_its_own_namespaces(world: World) -> None:
+    await world.have(a_selecting("mentors/interns", {}, VISION), a_selecting(SPEECH, {"memory": "1"}, RESEARCH))
+    await world.create_namespace("interns", "", research="yes", vision="yes", interns="yes", speech="yes")
+    await fill_department(world)
+
+    for namespace in ("interns", "vision", "speech"):
+        await attempt(world, *(a_pod("a", namespace, **{metric: "2"}) for metric in ("cpu", "gpu", "memory")))
+
+    items = await listed(world, quota="mentors/interns")
+    assert fields(items, "namespace", "quota", "maxRequested") == [("interns", RESEARCH, "2"), ("interns", VISION, "2")]
+    assert await listed(world, "quota=mentors/interns") == items
+    assert await listed(world, "quota=mentors/interns", within="interns") == items
+    assert fields(await listed(world, quota=SPEECH), "quota") == [(RESEARCH,), (SPEECH,)]
+
+
+async def test_the_sum_of_a_quota_leaves_out_what_only_its_ancestors_refused(world: World) -> None:
+    await fill_department(world)
+    await attempt(world, a_pod("a", "vision", cpu="1"), a_pod("b", "vision", gpu="2"))
+
+    assert fields(await listed(world, "groupBy=quota", quota=VISION), "quota", "count") == [(VISION, 1)]
+    assert fields(await listed(world, "groupBy=quota"), "quota", "count") == [(VISION, 1), (RESEARCH, 2)]
+    assert fields(await listed(world, "groupBy=namespace", quota=VISION), "count") == [(2,)]
+
+
+async def test_a_namespace_that_moves_takes_no_refusals_along(world: World) -> None:
+    await world.have(a_selecting(SPEECH, {}, RESEARCH))
+    await fill_department(world)
+    await attempt(world, a_pod("a", "vision", cpu="3"))
+    (before,) = await listed(world, within="vision")
+
+    await world.relabel("vision", research="yes", speech="yes")
+    assert await listed(world, quota=SPEECH) == []
+    await attempt(world, a_pod("b", "vision", cpu="1"), a_pod("c", "vision", cpu="1"))
+
+    assert fields(await listed(world, quota=VISION), "count", "maxRequested") == [(1, "3")]
+    assert fields(await listed(world, quota=SPEECH), "count", "maxRequested") == [(2, "1")]
+    for scope in ({"within": "vision"}, {"quota": RESEARCH}):
+        assert fields(await listed(world, **scope), "name", "count") == [(before["metadata"]["name"], 3)]
+
+
+async def test_invented_workloads_do_not_hide_a_refusal_by_an_ancestor(world: World) -> None:
+    await attempt(world, *(a_pod("a", "vision", f"Job/{number}", gpu="2") for number in range(MAX_WORKLOAD_ROWS)))
+    await fill_department(world)
+
+    await attempt(world, a_pod("a", "vision", cpu="1"))
+
+    assert ("", RESEARCH) in fields(await listed(world, quota=VISION), "workload", "quota")
+
+
+async def resolved(world: World, **scope: str) -> list[bool]:
+    return [item.get("resolved", False) for item in await listed(world, "action=Deny", **scope)]
+
+
+@pytest.mark.parametrize(
+    ("spec", "is_resolved"),
+    [
+        ({"metrics": {"cpu": "7", "gpu": "2"}}, True),
+        ({"metrics": {"cpu": "6999m", "gpu": "2"}}, False),
+        ({"metrics": {"cpu": "7", "gpu": "1"}}, False),
+        ({"metrics": {"cpu": "7"}}, True),
+        ({"action": "Warn"}, True),
+    ],
+)
+async def test_a_refusal_is_resolved_once_every_limit_admits_the_largest_request(
+    world: World, spec: Object, is_resolved: bool
+) -> None:
+    await world.have(a_pod("running", "vision", cpu="1"))
+    await attempt(world, a_pod("a", "vision", cpu="6", gpu="2"), a_pod("b", "vision", cpu="5", gpu="2"))
+
+    await edit(world, VISION, **spec)
+
+    for scope in ({}, {"quota": VISION}, {"within": "vision"}):
+        assert await resolved(world, **scope) == [is_resolved]
+
+
+async def test_a_refusal_is_only_resolved_while_the_quota_stays_free(world: World) -> None:
+    await fill_department(world)
+    await attempt(world, a_pod("a", "vision", cpu="1"))
+
+    await world.delete("quotaclaims", "speech", "filler")
+    assert await resolved(world, quota=VISION) == [True]
+    await fill_department(world)
+    assert await resolved(world, quota=VISION) == [False]
+
+
+async def test_a_limit_for_each_namespace_is_compared_with_that_namespace(world: World) -> None:
+    await world.have(a_quota(scope="project", metrics={"memory": "1"}, selects={}))
+    for namespace in ("speech", "vision"):
+        await attempt(world, a_pod("first", namespace, memory="1"), a_pod("second", namespace, memory="1"))
+
+    await world.delete("quotaclaims", "speech", "first")
+
+    assert fields(await listed(world), "namespace", "resolved") == [("speech", True), ("vision", None)]
+
+
+async def test_a_refusal_by_a_spent_budget_is_resolved_when_the_budget_renews(world: World) -> None:
+    await edit(world, VISION, budget={"metrics": {"cost": "10"}, "period": "Month"})
+    await world.have(a_claim("running", {"cost": "10"}, namespace="vision", binding=None))
+    world.wait(hours=1)
+    await world.delete("quotaclaims", "vision", "running")
+    await attempt(world, a_pod("a", "vision", cost="1"))
+
+    assert await resolved(world) == [False]
+    world.wait(days=3)
+    assert await resolved(world) == [True]
+
+
+async def test_a_budget_that_is_too_small_has_to_grow_although_it_has_money(world: World) -> None:
+    await edit(world, VISION, budget={"metrics": {"cost": "1"}})
+    await attempt(world, a_pod("a", "vision", cost="100"))
+
+    assert await resolved(world) == [False]
+    await edit(world, VISION, budget={"metrics": {"cost": "2"}})
+    assert await resolved(world) == [True]
+
+
+async def test_a_refusal_is_not_resolved_while_a_hidden_quota_still_refuses(world: World) -> None:
     await attempt(world, a_pod("a", "vision", cpu="5"))
+    await edit(world, AUDIT, action="Deny")
+    await attempt(world, a_pod("a", "vision", cpu="5"))
+
+    await edit(world, VISION, metrics={"cpu": "5"})
+
+    assert await resolved(world) == [True, False]
+    assert await resolved(world, quota=VISION) == [False]
+
+
+async def test_a_row_that_may_have_lost_a_cause_is_never_resolved(world: World) -> None:
+    metrics = [f"requests.example.com/device-{number}" for number in range(MAX_CAUSES + 1)]
+    await edit(world, VISION, metrics=dict.fromkeys(metrics, "0"))
+    for number in range(MAX_WORKLOAD_ROWS + 1):
+        await attempt(world, a_pod("a", "vision", f"Job/{number}", **dict.fromkeys(metrics, "1")))
+
+    await edit(world, VISION, metrics={metrics[-1]: "0"})
+
+    assert await resolved(world) == [False] * (MAX_WORKLOAD_ROWS + 1)
+
+
+async def test_a_quota_that_no_longer_applies_resolves_nothing(world: World) -> None:
+    await attempt(world, a_pod("a", "vision", cpu="5"))
+
+    await world.relabel("vision", research="yes")
+    await edit(world, VISION, metrics={"cpu": "5"})
+    assert await resolved(world) == [False]
+    await world.delete("quotas", "leads", "vision")
+    assert await resolved(world) == [False]
+    await world.have(a_selecting(VISION, {"cpu": "5"}, RESEARCH))
+    await world.relabel("vision", research="yes", vision="yes")
+    assert await resolved(world) == [False]
+
+
+@pytest.mark.parametrize("cpus", ["5", "11"])
+async def test_a_new_quota_does_not_see_the_refusals_of_its_namesake(world: World, cpus: str) -> None:
+    await attempt(world, a_pod("a", "vision", cpu=cpus))
     await world.delete("quotas", "leads", "vision")
     await world.have(a_selecting(VISION, {"cpu": "4"}, RESEARCH))
 
