@@ -20,7 +20,7 @@ CHART = Path(__file__).parent / "helm-chart"
 README = CHART / "README.md"
 TEMPLATE = CHART / "templates/generated.yaml"
 
-_HEADING = "| value | default | meaning |\n| --- | --- | --- |\n"
+_HEADING = "| Value | Description |\n| --- | --- |\n"
 _NOTICE = "{{- /* Generated from quotaapi/cli/register by `python -m hack.generate_chart`. Do not edit. */}}\n"
 _KEY = re.compile(r"( *)(\w+):")
 _NAMESPACE = "RELEASE_NAMESPACE"
@@ -51,7 +51,7 @@ def _template(obj: Object) -> str:
 def _readme() -> str:
     before, heading, after = README.read_text().partition(_HEADING)
     _old, _, rest = after.partition("\n\n")
-    rows = "".join(f"| `{path}` | `{default}` | {about} |\n" for path, default, about in _rows())
+    rows = "".join(f"| `{path}` | {about}<br>Default: `{default}` |\n" for path, default, about in _rows())
     return before + heading + rows.replace("](docs/", "](../../docs/") + "\n" + rest
 
 

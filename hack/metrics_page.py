@@ -68,13 +68,13 @@ def page() -> str:
 
 
 def _table(metrics: Iterable[Declaration]) -> str:
-    header = "\n| metric | type | labels | stability | meaning |\n| --- | --- | --- | --- | --- |\n"
+    header = "\n| Metric | Description | Type | Labels |\n| --- | --- | --- | --- |\n"
     return header + "".join(map(_row, metrics))
 
 
 def _row(metric: Declaration) -> str:
     labels = ", ".join(f"`{label}`" for label in metric.labels)
-    return f"| `{metric.name}` | {metric.type} | {labels} | {metric.stability} | {metric.text} |\n"
+    return f"| `{metric.name}` | {metric.text} | {metric.type}, {metric.stability} | {labels} |\n"
 
 
 if __name__ == "__main__":

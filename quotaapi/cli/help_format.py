@@ -6,7 +6,7 @@ argparse's own layout differs between Python versions, and can only be changed t
 import argparse
 import shutil
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 _MIN_WIDTH: Final = 40
@@ -14,10 +14,15 @@ _MAX_WIDTH: Final = 100
 _LOWERCASE_NAMES: Final = ("etcd", "kube-")
 
 
+def capitalized(text: str) -> str:
+    """Capitalizes the first word, unless it is a name such as etcd."""
+    return text if text.startswith(_LOWERCASE_NAMES) else text[:1].upper() + text[1:]
+
+
 def paragraph(text: str, prefix: str = "") -> str:
     """Wraps text for the terminal. The first line begins with `prefix`, and the others are aligned with it."""
     return textwrap.fill(
-        text if text.startswith(_LOWERCASE_NAMES) else text[:1].upper() + text[1:],
+        capitalized(text),
         width=max(_MIN_WIDTH, min(shutil.get_terminal_size().columns, _MAX_WIDTH)),
         initial_indent=prefix,
         subsequent_indent=" " * len(prefix),
@@ -40,13 +45,16 @@ def command_section(title: str, summaries: Mapping[str, str]) -> str:
 
 def argument_section(title: str, arguments: Sequence[argparse.Action]) -> str:
     """Formats the arguments that aren't hidden. The result is empty if there are none."""
-    entries = []
+    return _section(title, [f"    {name}:\n{paragraph(about, ' ' * 8)}" for name, about in described(arguments)])
+
+
+def described(arguments: Sequence[argparse.Action]) -> Iterator[tuple[str, str]]:
+    """Yields the form, such as `-f, --filename FILE`, and the description of each argument that isn't hidden."""
     for argument in arguments:
         if argument.help and argument.help != argparse.SUPPRESS:
             name = " ".join(filter(None, (", ".join(argument.option_strings), _value(argument))))
             about = argument.help % {"default": argument.default}
-            entries.append(f"    {name}:\n{paragraph(about + '.', ' ' * 8)}")
-    return _section(title, entries)
+            yield name, f"{capitalized(about)}."
 
 
 def synopsis(arguments: Sequence[argparse.Action]) -> str:

@@ -3,30 +3,14 @@
 import argparse
 import re
 import shlex
-from unittest.mock import patch
 
 import pytest
 
-from quotaapi.__main__ import COMMAND_GROUPS, main
+from hack.site.commands import PROGRAMS, parser_of
 from quotaapi.cli.kubectl_quota.flags import parse
-from quotaapi.cli.kubectl_quota.help import COMMANDS
-from quotaapi.cli.parser import CommandParser
 from tests.helpers.facts import mentions
 
-PROGRAMS = {"quotaapi": [name for group in COMMAND_GROUPS.values() for name in group], "kubectl quota": list(COMMANDS)}
 SUBCOMMANDS = [f"{program} {name}" for program, names in PROGRAMS.items() for name in names if name != "options"]
-
-
-def parser_of(command: str) -> CommandParser:
-    """Returns the parser that answers a command's `--help`."""
-    program, *words = f"{command} --help".removeprefix("kubectl ").split()
-    with (
-        patch.object(CommandParser, "print_help", autospec=True, side_effect=SystemExit) as print_help,
-        pytest.raises(SystemExit),
-    ):
-        (main if program == "quotaapi" else parse)(words)
-    parser: CommandParser = print_help.call_args.args[0]
-    return parser
 
 
 def help_of(command: str) -> str:
