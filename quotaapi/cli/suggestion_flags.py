@@ -16,14 +16,14 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
         type=_grouping,
         default=BY_NAMESPACE,
         metavar="TEAMS",
-        help=f"suggest one quota for each {Groupings.TEAMS.text}; default: %(default)s",
+        help=f"suggest one quota for each {Groupings.TEAMS.text}; defaults to %(default)s",
     )
     parser.add_argument(
         "--headroom",
         type=_percent,
         default=50,
         metavar="PERCENT",
-        help="how much the suggested limits exceed the current usage; default: %(default)s",
+        help="how much the suggested limits exceed the current usage; defaults to %(default)s",
     )
     parser.add_argument(
         "--metric",
@@ -31,7 +31,7 @@ def add_suggestion_flags(parser: argparse.ArgumentParser) -> None:
         default=[],
         type=_metric,
         metavar="METRIC",
-        help="a metric to limit; repeatable; default: requests.cpu, requests.memory and GPUs",
+        help="a metric to limit; can be repeated; defaults to requests.cpu, requests.memory and GPUs",
     )
 
 

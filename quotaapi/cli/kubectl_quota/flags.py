@@ -139,7 +139,7 @@ def parsers() -> tuple[CommandParser, Mapping[str, CommandParser]]:
         "--days",
         type=positive,
         metavar="N",
-        help=f"how far to look back, up to {KEPT_DAYS} days; default: {DEFAULT_DAYS}",
+        help=f"how far to look back, up to {KEPT_DAYS} days; defaults to {DEFAULT_DAYS}",
     )
     _add_expiry_flags(commands["expiring"], commands["extend"])
     _add_request_flags(commands["request"], commands["approve"], commands["deny"])
@@ -278,7 +278,7 @@ def _add_expiry_flags(expiring: CommandParser, extend: CommandParser) -> None:
     )
     add = extend.add_alternatives()
     add("--days", type=positive, metavar="N", help="the number of days to add to the expiration time")
-    add("--until", type=_time, metavar="DATE", help=_DATE)
+    add("--until", type=_time, metavar="DATE", help=f"the new expiration time: {_DATE}")
     extend.add_argument("--claim", action="store_true", help="extend the claim, even if a cluster has the same name")
 
 

@@ -206,7 +206,9 @@ def _binding(
 PRIVATE_SECRET_BINDING = _binding(
     "PrivateSecretBinding",
     short_name="psb",
-    schema=_schema("Attaches quotas to a cloud provider secret in the same namespace.", _LOCAL_SECRET),
+    schema=_schema(
+        "A PrivateSecretBinding attaches quotas to a cloud provider secret in the same namespace.", _LOCAL_SECRET
+    ),
     defaults=_default_namespaces,
     rules=_private_rules,
     # A namespace's admins own its secrets, so they may write this kind. The other kinds can bind another
@@ -217,7 +219,9 @@ PRIVATE_SECRET_BINDING = _binding(
 CROSS_SECRET_BINDING = _binding(
     "CrossSecretBinding",
     short_name="csb",
-    schema=_schema("Attaches quotas to a cloud provider secret in another namespace.", _ANY_SECRET),
+    schema=_schema(
+        "A CrossSecretBinding attaches quotas to a cloud provider secret in another namespace.", _ANY_SECRET
+    ),
     defaults=_default_all_namespaces,
     rules=_cross_rules,
 )
@@ -225,7 +229,7 @@ CROSS_SECRET_BINDING = _binding(
 SECRET_BINDING = _binding(
     "SecretBinding",
     short_name="sb",
-    schema=_schema("Attaches quotas to a cloud provider secret in the same namespace or in another one.", _ANY_SECRET),
+    schema=_schema("A SecretBinding attaches quotas to a cloud provider secret in any namespace.", _ANY_SECRET),
     defaults=_default_all_namespaces,
     rules=_either_rules,
 )

@@ -57,7 +57,7 @@ _CLOUD = Struct(
             "counts against its quotas.",
             fields={
                 "kind": String(
-                    doc=f"The kind of the binding. Defaults to {DEFAULT_BINDING_KIND}. Cannot be updated.",
+                    doc=f"The kind of the binding. Defaults to {DEFAULT_BINDING_KIND}. Immutable.",
                     enum=tuple(BINDING_PLURALS),
                 ),
                 "name": object_name("The name of the binding.", immutable=True),

@@ -64,7 +64,7 @@ SPEC: Final = Struct(
         ),
         "secretBindingRef": Struct(
             doc="A binding in the claim's namespace. The claim counts against the binding's "
-            "quotas, in addition to the quotas that select the namespace. Cannot be updated.",
+            "quotas, in addition to the quotas that select the namespace.",
             fields={
                 "kind": String(
                     doc="The kind of the binding.", enum=tuple(BINDING_PLURALS), default=DEFAULT_BINDING_KIND
@@ -77,7 +77,7 @@ SPEC: Final = Struct(
         "objectRef": _OBJECT_REF,
         "shootRef": Struct(
             doc="A Shoot in the claim's namespace that the claim belongs to. The server deletes "
-            "the claim once that Shoot is gone. Cannot be updated.",
+            "the claim once that Shoot is gone.",
             fields={
                 "name": object_name("The name of the Shoot."),
                 "uid": String(doc="The uid of the Shoot.", min_length=1, max_length=63),

@@ -58,7 +58,7 @@ def _amounts(verb: str) -> dict[str, SchemaNode]:
 
 
 _SPEC = Struct(
-    doc="The requested increase. It cannot be changed; delete the QuotaRequest and create a new one instead.",
+    doc="The requested increase. To change it, delete the QuotaRequest and create a new one.",
     fields={
         "quotaRef": quota_reference(
             "The quota to raise. It must apply to this namespace. With scope `project`, a grant "

@@ -42,8 +42,7 @@ DATE_FORMS: Final = "a day such as 2026-11-09, or a month such as 2026-11"
 MAX_REASON_LENGTH: Final = 1024
 
 _SPEC = Struct(
-    doc="What was wrong, and by how much. Specify either `namespace`, `date` and `metrics`, or `undoes`. "
-    "It cannot be changed.",
+    doc="What was wrong, and by how much. Specify either `namespace`, `date` and `metrics`, or `undoes`.",
     fields={
         "namespace": namespace_name("The namespace whose spending was wrong. It doesn't have to exist any more."),
         "date": String(
