@@ -139,7 +139,7 @@ jobs:
   securityContext: {}
   containerSecurityContext: {}
 
-# Never put two etcd members, all servers or all meters [on the same node](docs/tasks/chart.md#spread-the-pods-across-nodes). Recommended for production. Requires three nodes.
+# Never put two etcd members, all servers or all meters [on the same node](docs/tasks/chart.md#high-availability). Recommended for production. Requires three nodes.
 separateNodes: false
 
 # PriorityClass of the servers, the meter and etcd. A tenant's pod with a higher priority can preempt them.
@@ -241,7 +241,7 @@ ui:
     # Annotations of the Ingress, for example for cert-manager.
     annotations: {}
   oauth2Proxy:
-    # Use [oauth2-proxy](docs/tasks/ui.md#sign-in-with-oauth2-proxy) to sign users in with this OIDC issuer. kube-apiserver must accept the issuer's ID tokens.
+    # Use [oauth2-proxy](docs/tasks/ui.md#single-sign-on-sso) to sign users in with this OIDC issuer. kube-apiserver must accept the issuer's ID tokens.
     issuer: ""
     # The oauth2-proxy image, including your registry and a tag.
     image: ""

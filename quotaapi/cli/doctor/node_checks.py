@@ -76,7 +76,7 @@ def _crowding(state: ClusterState, component: str, pods: list[Object]) -> Iterat
         "SharedNode",
         f"The pods {some_names(crowded)} share the node {busiest}. If it fails, quotaapi is down.",
         state.advice(
-            helm='Set the Helm value separateNodes=true. See docs/tasks/chart.md, "Spread the pods across nodes".',
+            helm='Set the Helm value separateNodes=true. See docs/tasks/chart.md, "High availability".',
             manual="Spread them across nodes with a podAntiAffinity.",
         ),
     )
