@@ -23,7 +23,7 @@ from storage.interface import UnreadableRecord
 
 FORMAT = 6
 """The storage format of the first release. Before you change anything that is stored, read
-docs/reference/compatibility.md.
+docs/reference/stored-format.md.
 """
 
 _START = b'{"v":%d,"p":"' % FORMAT

@@ -3,7 +3,7 @@
 `test_samples.py` shows that old records can be read. But a release must also write only what earlier releases of
 the same format can read. So these tests decode the newest sample, and encode it again.
 
-If one of them fails, don't regenerate the sample. Follow the steps in docs/reference/compatibility.md.
+If one of them fails, don't regenerate the sample. Follow the steps in docs/reference/stored-format.md.
 """
 
 from collections.abc import Iterator

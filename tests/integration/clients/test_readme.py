@@ -124,10 +124,10 @@ def test_the_demo_has_the_account_of_the_examples(demo: Demo, clone: Path) -> No
 
 
 def test_the_web_ui_finds_the_account_and_its_projects(demo: Demo) -> None:
-    account = "/quotas/garden-trial/trial-total"
+    account = "/quotas/garden-trial/trial-project"
     with requests.Session() as browser:
         home = browser.get(demo.address, timeout=60)
-        found = browser.get(urljoin(home.url, "/search?q=trial-total"), timeout=60)
+        found = browser.get(urljoin(home.url, "/search?q=trial-project"), timeout=60)
         page = browser.get(urljoin(home.url, account), timeout=60)
 
     assert account in found.text

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+import yaml
 
 from apis.meta.encoding.codec import encode_yaml
 from apis.meta.values import Object
@@ -52,6 +53,19 @@ def test_a_running_pod_has_the_price_of_its_node(try_out: Try) -> None:
 
     assert code == 0
     assert [line.split()[1] for line in text.splitlines() if "cost" in line] == ["5.00", "0.70"]
+
+
+def test_time_slices_need_the_price_that_the_reference_shows(try_out: Try) -> None:
+    node = a_core("Node", "n")
+    node["metadata"]["labels"] = {"nvidia.com/gpu.product": "Tesla-T4-SHARED"}
+    slices = {"name": "a", "resources": {"requests": {"nvidia.com/gpu": "4"}}}
+    pod = a_core("Pod", "a", spec={"containers": [slices], "nodeName": "n"}, status={"startTime": "2030"})
+    meter = next(yaml.safe_load_all(example("docs/tasks/budgets.md", "pods")))
+    assert mentions(try_out(meter, pod, node)[1], "10.00")
+
+    meter["spec"]["prices"][:0] = yaml.safe_load(example("docs/reference/built-in-meters.md", "time-slices"))
+
+    assert mentions(try_out(meter, pod, node)[1], "0.35")
 
 
 def test_a_finished_pod_has_no_price(try_out: Try) -> None:
