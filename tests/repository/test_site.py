@@ -81,7 +81,7 @@ def test_a_new_field_appears_without_an_edit_to_the_docs(tmp_path: Path, monkeyp
 
     write_sources(ROOT, tmp_path, "")
 
-    (entry,) = re.findall(r"`rooms\[\]\.seats`.*\n.*", (tmp_path / "docs/reference/fields/quota.md").read_text())
+    (entry,) = re.findall(r"`rooms\[\]\.seats`.*\n.*", (tmp_path / "docs/reference" / "fields/quota.md").read_text())
     assert mentions(entry, "integer", seats.doc, 17, 93)
 
 
@@ -93,7 +93,7 @@ def test_a_new_flag_appears_without_an_edit_to_the_docs(tmp_path: Path, monkeypa
 
     write_sources(ROOT, tmp_path, "")
 
-    page = (tmp_path / "docs/reference/commands/quotaapi-doctor.md").read_text()
+    page = (tmp_path / "docs/reference" / "commands/quotaapi-doctor.md").read_text()
     assert "`--seats N`\n: The number of seats (default 17)." in page
 
 
