@@ -15,7 +15,6 @@ instead of once per page.
 """
 
 from collections.abc import AsyncIterator, Sequence
-from os.path import commonprefix
 from typing import Final
 
 from apis.meta.storage.record import Record
@@ -62,7 +61,7 @@ async def read_pages(
             ends.pop()
             continue
         yield page.records
-        shared = commonprefix([start_after, page.records[-1].key])  # noqa: RUF071 (not a file path)
+        shared = _common_prefix(start_after, page.records[-1].key)
         if not page.more:
             ends.pop()
         elif page.count > _SHORT_RANGE_PAGES * max_keys and len(shared) > len(prefix):
@@ -71,3 +70,10 @@ async def read_pages(
                 ends.append(nearer_end)
         start_after = page.records[-1].key
         limit = next_page_keys(page.records, max_keys)
+
+
+def _common_prefix(first: str, second: str) -> str:
+    for index, character in enumerate(first):
+        if not second.startswith(character, index):
+            return first[:index]
+    return first
