@@ -2,6 +2,7 @@
 
 import re
 
+import pytest
 import yaml
 
 from tests.helpers.documented import example
@@ -94,6 +95,18 @@ def test_pods_in_the_host_network_can_be_replaced_and_reach_etcd() -> None:
         assert spec["strategy"]["rollingUpdate"]["maxSurge"] == 0
     ingress = objects["NetworkPolicy", "quotaapi-etcd"]["spec"]["ingress"]
     assert {"ports": [{"port": 2379, "protocol": "TCP"}]} in ingress
+
+
+@pytest.mark.parametrize(
+    ("version", "prefix"), [("3.5", "ETCD_EXPERIMENTAL"), ("3.6", "ETCD"), ("3.7", "ETCD"), ("3.10", "ETCD")]
+)
+def test_etcds_settings_have_the_names_that_its_version_knows(version: str, prefix: str) -> None:
+    (container,) = templates(rendered({"etcd": {"version": version}}))["quotaapi-etcd"]["spec"]["containers"]
+
+    names = [variable["name"] for variable in container["env"]]
+
+    renamed = [name for name in names if "EXPERIMENTAL" in name or "_SAN_" in name]
+    assert renamed == [f"{prefix}_PEER_SKIP_CLIENT_SAN_VERIFICATION"]
 
 
 def test_prometheus_can_scrape_etcd() -> None:

@@ -134,7 +134,11 @@ spec:
         - {name: {{ . }}_KEY_FILE, value: /etcd-tls/tls.key}
         {{- end }}
         # The CA signs nothing else. A peer calls from its pod's address, which no name in the certificate has.
+        {{- if semverCompare ">=3.6" .Values.etcd.version }}
+        - {name: ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION, value: "true"}
+        {{- else }}
         - {name: ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION, value: "true"}
+        {{- end }}
         - {name: ETCDCTL_ENDPOINTS, value: {{ include "quotaapi.etcdServers" . | quote }}}
         - {name: ETCDCTL_CACERT, value: /etcd-tls/ca.crt}
         - {name: ETCDCTL_CERT, value: /etcd-tls/tls.crt}
