@@ -49,6 +49,13 @@ _NEED_NEW_INTERPRETERS = (
 _TERMINAL_VARIABLES = ("TTY_COMPATIBLE", "FORCE_COLOR", "NO_COLOR", "COLUMNS", "LINES")
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    """Lets deprecations fail tests only in CI. For a user with a newer Python, the code still works."""
+    if not os.environ.get("CI"):
+        for category in ("DeprecationWarning", "PendingDeprecationWarning", "FutureWarning"):
+            config.addinivalue_line("filterwarnings", f"default::{category}")
+
+
 @pytest.fixture(scope="session", autouse=True)
 def _default_terminal() -> Iterator[None]:
     """Keeps the terminal settings in your shell from changing the output of the programs under test."""

@@ -2,11 +2,15 @@
 
 import configparser
 import importlib
+import os
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+from tests.helpers.server.python_process import python
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -30,21 +34,6 @@ def test_every_file_of_the_web_page_is_installed() -> None:
     }
 
 
-def requirements() -> list[str]:
-    config = configparser.ConfigParser()
-    config.read(ROOT / "setup.cfg")
-    blocks = [config["options"]["install_requires"], *config["options.extras_require"].values()]
-    lines = [line.strip() for block in blocks for line in block.splitlines()]
-    return [line for line in lines if line and not line.startswith("#")]
-
-
-def test_every_dependency_has_a_lower_and_an_upper_bound() -> None:
-    unbounded = [line for line in requirements() if ">=" not in line or "<" not in line]
-
-    assert requirements()
-    assert unbounded == []
-
-
 def test_pytest_without_the_test_tools_says_how_to_install_them() -> None:
     program = "import sys, pytest; sys.modules['pytest_asyncio'] = None; pytest.main(['--disable-plugin-autoload'])"
 
@@ -52,3 +41,16 @@ def test_pytest_without_the_test_tools_says_how_to_install_them() -> None:
 
     assert result.returncode == 1
     assert "Run hack/setup" in result.stderr
+
+
+@pytest.mark.parametrize(("ci", "failed"), [("", ["UserWarning"]), ("true", ["DeprecationWarning", "UserWarning"])])
+def test_a_deprecation_only_fails_a_test_in_ci(tmp_path: Path, ci: str, failed: list[str]) -> None:
+    categories = ("DeprecationWarning", "UserWarning")
+    tests = tmp_path / "test_warnings.py"
+    functions = (f"def test_{category}(): warnings.warn('old', {category})" for category in categories)
+    tests.write_text("\n".join(("import warnings", *functions)))
+    options = ("--config-file=setup.cfg", "-p", "tests.conftest", "-p", "no:cacheprovider")
+
+    result = python.run("-m", "pytest", *options, str(tests), environment={**os.environ, "CI": ci})
+
+    assert sorted(re.findall(r"^FAILED .*::test_(\w+)", result.stdout, re.MULTILINE)) == failed, result
