@@ -58,7 +58,10 @@ def build_wheel(scratch: Path, output: Path) -> None:
         shutil.copytree(ROOT / package, source / package, ignore=shutil.ignore_patterns("__pycache__"))
     for name in ("setup.cfg", "pyproject.toml", "README.md"):
         shutil.copy(ROOT / name, source)
-    _run(sys.executable, "-m", "pip", "wheel", "--no-deps", f"--wheel-dir={output}", str(source))
+    # An isolated build would use the newest setuptools instead of the locked one.
+    _run(
+        sys.executable, "-m", "pip", "wheel", "--no-deps", "--no-build-isolation", f"--wheel-dir={output}", str(source)
+    )
 
 
 def package_chart(scratch: Path, output: Path, image: str) -> Path:
