@@ -11,6 +11,7 @@ from apis.meta.storage.record import Header
 from apis.meta.storage.transaction import Committed, Transaction, TransactionConflict, Unavailable
 from quotaapi.controllers.quotas.resync import recount_and_repair
 from tests.helpers.clients.api import Object
+from tests.helpers.fakes.clock import time_out
 from tests.helpers.fakes.memory_backend import MemoryBackend
 from tests.helpers.in_process.leader_replica import QUOTA, leader_replica
 from tests.helpers.in_process.replica import Replica, replica
@@ -66,7 +67,7 @@ async def test_a_request_that_timed_out_in_the_queue_is_not_charged_later() -> N
     gate = asyncio.Event()
     under_way = asyncio.Event()
     racing = Racing(backend)
-    async with replica(backend, racing, timeout_seconds=0.2) as one:
+    async with replica(backend, racing, timeout_seconds=10) as one:
         await prepare(one, a_quota(name="total", metrics={"cpu": "20"}))
 
         # The first batch holds the ledgers until the second request has timed out.
@@ -78,7 +79,7 @@ async def test_a_request_that_timed_out_in_the_queue_is_not_charged_later() -> N
         first = asyncio.ensure_future(one.admits(a_shoot(name="first")))
         await under_way.wait()
         with pytest.raises(StatusError) as late:
-            await one.put(a_shoot(name="late"))
+            await time_out(one.put(a_shoot(name="late")), 10, once=lambda: one.evaluator.waiting)
         assert (late.value.code, "nothing was stored" in str(late.value)) == (504, True)
         gate.set()
         assert await first

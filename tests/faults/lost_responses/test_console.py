@@ -15,6 +15,7 @@ from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.console.web.visitors import Visitor
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeError
+from tests.helpers.fakes.clock import time_out
 
 PATH = path_of("quotarequests", "dev", "more")
 CHECK = "kubectl get quotarequests.garden.sapcloud.io more -n dev"
@@ -91,7 +92,7 @@ async def test_a_write_without_its_response_may_be_stored(api, client, method, s
 
 async def test_a_write_that_times_out_may_be_stored(api, client) -> None:
     api.script = ["hang"]
-    assert await may_be_stored(client, "PUT", timeout_seconds=0.05)
+    assert await time_out(may_be_stored(client, "PUT", timeout_seconds=600), 601, once=lambda: not api.script)
 
 
 async def test_a_second_attempt_may_succeed(api, client) -> None:

@@ -10,6 +10,7 @@ import pytest
 from apis.meta.storage.transaction import Unavailable
 from storage.etcd.client import Client
 from storage.etcd.errors import Unanswered, Unreachable
+from tests.helpers.fakes.clock import time_out
 from tests.helpers.network.ports import reserved_port
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
@@ -82,8 +83,9 @@ async def test_a_refused_connection_means_that_nothing_was_sent() -> None:
 async def test_the_connection_of_a_call_that_timed_out_is_not_reused() -> None:
     async with scripted(OK, SILENCE, OK, OK) as (server, client):
         await client.call("/kv/put", b"first")
+        second = client.call("/kv/put", b"second", timeout_seconds=600)
         with pytest.raises(Unanswered, match="no answer in time"):
-            await client.call("/kv/put", b"second", timeout_seconds=0.2)
+            await time_out(second, 600, once=lambda: b"second" in server.bodies)
         await client.call("/kv/put", b"third")
 
         assert len(server.writers) == 2

@@ -6,8 +6,9 @@ import pytest
 
 from apis.meta.storage.transaction import Delete, Transaction, TransactionConflict
 from tests.helpers.etcd.process import EtcdProcess
-from tests.helpers.etcd.stacks import etcd_stack
+from tests.helpers.etcd.stacks import ATTEMPT_SECONDS, etcd_stack
 from tests.helpers.etcd.transactions import TXN, create, history, stored, update, writes
+from tests.helpers.fakes.clock import fast_forward, time_out
 from tests.helpers.network.fault_proxy import fault_proxy
 from tests.helpers.waiting import until
 
@@ -43,13 +44,10 @@ async def test_every_member_of_a_group_learns_its_outcome_after_a_lost_answer(
 
 
 async def test_a_write_that_never_arrived_is_sent_again(etcd_process: EtcdProcess, prefix: str) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.2) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         await stack.commits.commit(create("warm"))
         proxy.hold_request(TXN)
-        committed = await stack.commits.commit(create("a"))
+        committed = await time_out(stack.commits.commit(create("a")), ATTEMPT_SECONDS, once=proxy.holding.is_set)
         assert await stored(stack, "a") == committed.records["a"]
         assert b'"succeeded":true' not in await proxy.deliver_held()
         assert await stored(stack, "a") == committed.records["a"]
@@ -57,28 +55,23 @@ async def test_a_write_that_never_arrived_is_sent_again(etcd_process: EtcdProces
 
 async def test_a_late_first_copy_does_not_restore_a_deleted_key(etcd_process: EtcdProcess, prefix: str) -> None:
     """After a create and a delete, the key is absent again, as the first copy's guard requires."""
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.2) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         await stack.commits.commit(create("warm"))
         proxy.hold_request(TXN)
-        committed = await stack.commits.commit(create("a"))
+        committed = await time_out(stack.commits.commit(create("a")), ATTEMPT_SECONDS, once=proxy.holding.is_set)
         await stack.commits.commit(Transaction({"a": committed.revision}, [Delete("a")]))
         assert b'"succeeded":true' not in await proxy.deliver_held()
         assert await stored(stack, "a") is None
 
 
 async def test_transactions_are_sent_again_ahead_of_the_queue(etcd_process: EtcdProcess, prefix: str) -> None:
-    async with (
-        fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.2) as stack,
-    ):
+    async with fault_proxy(etcd_process.port) as proxy, etcd_stack(proxy.endpoint, prefix=prefix) as stack:
         await stack.commits.commit(create("warm"))
         proxy.hold_request(TXN)
         first = asyncio.ensure_future(stack.commits.commit(create("a", value="first")))
         await proxy.holding.wait()
         second = asyncio.ensure_future(stack.commits.commit(create("a", value="second")))
+        fast_forward(ATTEMPT_SECONDS)
         committed = await first
         with pytest.raises(TransactionConflict) as caught:
             await second

@@ -12,6 +12,7 @@ from storage.etcd.store import EtcdStore
 from storage.interface import Backend
 from tests.helpers.fakes.memory_backend import MemoryBackend
 
+ATTEMPT_SECONDS = 5.0
 PROGRESS_SECONDS = 3.0
 """Also the time in which etcd must confirm a watch, so it has to outlast a stall of the machine."""
 
@@ -41,7 +42,7 @@ async def etcd_stack(
     *endpoints: str,
     prefix: str = "/registry",
     progress_seconds: float = PROGRESS_SECONDS,
-    attempt_seconds: float = 5.0,
+    attempt_seconds: float = ATTEMPT_SECONDS,
     deadline_seconds: float = 10.0,
     **options: object,
 ) -> AsyncIterator[EtcdStack]:

@@ -14,7 +14,6 @@ from storage.etcd.store import EtcdStore
 from storage.etcd.watch import RawRevision
 from tests.helpers.etcd.process import BINARIES
 from tests.helpers.etcd.stacks import EtcdStack
-from tests.helpers.waiting import until
 
 TXN = b"/v3/kv/txn"
 
@@ -74,9 +73,3 @@ async def embedded(directory: Path, environment: dict[str, str]) -> AsyncIterato
 
 async def stored(stack: EtcdStack, key: str) -> object:
     return (await stack.store.read([key]))[1][key].record
-
-
-async def next_lost_answer(stack: EtcdStack) -> None:
-    """Waits until one more answer is lost. On a slow machine, earlier writes may have timed out too."""
-    before = stack.commits.statistics().lost_answers
-    await until(lambda: stack.commits.statistics().lost_answers > before)

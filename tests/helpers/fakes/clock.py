@@ -1,14 +1,21 @@
-"""A fake clock that only advances when the test tells it to."""
+"""Clocks that the test advances, so that it can trigger a timeout instead of racing a short one."""
 
 import asyncio
 import math
 import selectors
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any, Self
+from datetime import UTC, datetime
+from typing import Any, Self, TypeVar
 
 import pytest
 
-from tests.helpers.waiting import idle
+from tests.helpers.waiting import idle, until
+
+NOW = datetime(2031, 3, 10, 12, tzinfo=UTC)
+"""The time of day for tests that need any fixed one."""
+
+_T = TypeVar("_T")
 
 
 @dataclass
@@ -33,6 +40,25 @@ class Clock:
         await idle()
         self.now += seconds
         await idle()
+
+
+def fast_forward(seconds: float) -> None:
+    """Moves the running event loop's clock ahead, which fires the timers that are due by then.
+
+    The clock keeps running, so this also suits tests with real connections. First wait until the code under
+    test has reached the point where it should time out.
+    """
+    loop = asyncio.get_running_loop()
+    earlier = loop.time
+    loop.time = lambda: earlier() + seconds  # type: ignore[method-assign]
+
+
+async def time_out(operation: Awaitable[_T], seconds: float, *, once: Callable[[], object]) -> _T:
+    """Starts `operation`, skips `seconds` as soon as `once()` is true, and returns the operation's result."""
+    task = asyncio.ensure_future(operation)
+    await until(lambda: task.done() or once())
+    fast_forward(seconds)
+    return await task
 
 
 class VirtualTime(selectors.SelectSelector):

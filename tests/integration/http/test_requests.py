@@ -1,13 +1,14 @@
 """How the server routes requests, and how it reports errors and timeouts."""
 
 import asyncio
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from apis.meta import errors
 from tests.helpers.clients.raw_http import create
 from tests.helpers.facts import mentions
+from tests.helpers.fakes.clock import time_out
 from tests.helpers.in_process.http_server import GROUP_PATH, QUOTAS, http_server
 from tests.helpers.objects.builders import a_quota
 
@@ -158,11 +159,13 @@ async def test_an_unexpected_fault_is_a_500_without_its_trace_and_the_log_has_it
 
 
 async def test_a_request_that_takes_too_long_is_a_504(certificates) -> None:
-    async with http_server(certificates, timeout_seconds=0.05) as server:
+    async with http_server(certificates, timeout_seconds=20) as server:
         go = asyncio.get_running_loop().create_future()
-        server.quotas.before_write = lambda: asyncio.shield(go)
+        hold = Mock(return_value=asyncio.shield(go))
+        server.quotas.before_write = hold
 
-        answer = await server.session.post(QUOTAS, json=a_quota(name="a", namespace="ns"))
+        create = server.session.post(QUOTAS, json=a_quota(name="a", namespace="ns"))
+        answer = await time_out(create, 20, once=lambda: hold.called)
         go.set_result(None)
 
     assert (answer.status, (await answer.json())["reason"]) == (504, "Timeout")

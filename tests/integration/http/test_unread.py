@@ -1,7 +1,6 @@
 """Clients that do not read responses."""
 
 import asyncio
-import contextlib
 import gzip
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -104,17 +103,16 @@ async def test_large_bodies_that_do_not_end_are_bounded_and_small_ones_come_thro
         f"POST {QUOTAS} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer alice-token\r\n"
         "Content-Type: application/json\r\nContent-Length: 3000000\r\n\r\n"
     ).encode()
-    refused = 0
+    status_lines = []
     try:
         for _ in range(MAX_ARRIVING_BYTES // 2_000_000 + 2):
             reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=server.client_ssl())
             writers.append(writer)
             writer.write(head + b" " * 2_000_000)
-            with contextlib.suppress(TimeoutError, ConnectionError):
-                async with asyncio.timeout(0.3):
-                    await writer.drain()
-                    refused += b" 429 " in await reader.readuntil(b"\r\n")
-        assert refused
+            status_lines.append(asyncio.ensure_future(reader.readline()))
+        await until(
+            lambda: any(line.done() and not line.exception() and b" 429 " in line.result() for line in status_lines)
+        )
 
         quota = a_quota(name="s", namespace="ns")
         async with server.session.post(QUOTAS, json=quota) as answer:
@@ -122,6 +120,7 @@ async def test_large_bodies_that_do_not_end_are_bounded_and_small_ones_come_thro
     finally:
         for writer in writers:
             writer.transport.abort()
+        await asyncio.gather(*status_lines, return_exceptions=True)
 
 
 @pytest.mark.parametrize("query", ["pretty=1", "watch=1"])

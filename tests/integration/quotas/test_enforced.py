@@ -3,7 +3,7 @@
 import shlex
 from collections.abc import Iterator
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from functools import partial
 
 import pytest
@@ -16,6 +16,7 @@ from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.facts import mentions
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.meter.cluster_reports import report_entries
 from tests.helpers.objects.builders import (
     a_binding,
@@ -47,7 +48,7 @@ TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
 
 @pytest.fixture(scope="module")
 def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
-    return SetClock(tmp_path_factory.mktemp("clock") / "now", datetime.now(UTC))
+    return SetClock(tmp_path_factory.mktemp("clock") / "now", NOW)
 
 
 @pytest.fixture(scope="module")

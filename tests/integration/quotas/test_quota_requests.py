@@ -1,7 +1,7 @@
 """QuotaRequests against a real server: the decision and the new limit are one revision."""
 
 import asyncio
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -12,12 +12,15 @@ from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.helpers.clients.api import Answer, Api, Object
 from tests.helpers.etcd.inspection import assert_exact
 from tests.helpers.facts import mentions
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot, a_worker
 from tests.helpers.server.process import ServerProcess
+from tests.helpers.server.set_clock import SetClock
 from tests.helpers.waiting import until
 
 NAMESPACE = "garden-dev"
 USAGE = "garden-trial.share"
+END = NOW + timedelta(seconds=2)
 
 
 def shoot(name: str, machines: int) -> Object:
@@ -193,40 +196,39 @@ async def test_a_client_cannot_grant_itself_anything(api: Api) -> None:
 
 
 @pytest.mark.slow
-async def test_a_grant_ends_at_its_time_and_evicts_nothing(api: Api) -> None:
-    await prepare(api)
-    await api.have(a_request(name="soon", quota="share", metrics={"cpu": "4"}))
-    assert (await decide(api, "soon", decision="Grant")).status == 200
-    await api.have(shoot("large", 4))
-    for seconds in (2, 8, 32):  # on a slow machine the end has passed when the decision arrives
-        until = format_rfc3339(datetime.now(UTC) + timedelta(seconds=seconds))
-        answer = await decide(api, "soon", decision="Grant", expirationTime=until)
-        if answer.status == 200:
-            break
-        assert seconds < 32, answer.body
+async def test_a_grant_ends_at_its_time_and_evicts_nothing(tmp_path: Path, own_etcd_url: str) -> None:
+    clock = SetClock(tmp_path / "now", NOW)
+    with clock.server(tmp_path / "data", own_etcd_url) as server:
+        async with server.client() as session:
+            api = Api(session)
+            await prepare(api)
+            await api.have(a_request(name="soon", quota="share", metrics={"cpu": "4"}))
+            assert (await decide(api, "soon", decision="Grant")).status == 200
+            await api.have(shoot("large", 4))
+            assert (await decide(api, "soon", decision="Grant", expirationTime=format_rfc3339(END))).status == 200
 
-    async with asyncio.timeout(60):
-        while (await hard(api))["cpu"] != "4":  # noqa: ASYNC110 -- another process
-            await asyncio.sleep(0.2)
+            async def has_ended() -> bool:
+                return bool((await hard(api))["cpu"] == "4")
 
-    request = (await api.get("QuotaRequest", NAMESPACE, "soon")).body
-    assert request["status"]["phase"] == "Expired"
-    assert (await api.get("Shoot", NAMESPACE, "large")).status == 200
+            assert not await has_ended()
+            clock.set(END)
+            await until(has_ended)
+
+            request = (await api.get("QuotaRequest", NAMESPACE, "soon")).body
+            assert request["status"]["phase"] == "Expired"
+            assert (await api.get("Shoot", NAMESPACE, "large")).status == 200
 
 
 @pytest.mark.slow
 async def test_decisions_expiries_and_creates_at_once_end_exact(tmp_path: Path, own_etcd_url: str) -> None:
     """Two replicas; every revision is verified, grants and limits included."""
-    with (
-        ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url) as one,
-        ServerProcess(tmp_path / "two", etcd_servers=own_etcd_url) as two,
-    ):
+    clock = SetClock(tmp_path / "now", NOW)
+    with clock.server(tmp_path / "one", own_etcd_url) as one, clock.server(tmp_path / "two", own_etcd_url) as two:
         async with one.client() as first, two.client() as second:
             apis = [Api(first), Api(second)]
             await prepare(apis[0], cpus=10)
             for number in range(10):
-                soon = format_rfc3339(datetime.now(UTC) + timedelta(seconds=4))
-                until = soon if number % 2 else None
+                until = format_rfc3339(END) if number % 2 else None
                 request = a_request(name=f"r{number}", quota="share", metrics={"cpu": "2"}, until=until)
                 await apis[0].have(request)
 
@@ -237,7 +239,11 @@ async def test_decisions_expiries_and_creates_at_once_end_exact(tmp_path: Path, 
                 decision = "Deny" if number % 4 == 0 else "Grant"
                 return (await decide(api, f"r{number % 10}", decision=decision)).status
 
-            statuses = await asyncio.gather(*(write(number) for number in range(90)))
+            statuses = []
+            for answered in asyncio.as_completed([asyncio.ensure_future(write(number)) for number in range(90)]):
+                statuses.append(await answered)
+                if len(statuses) == 45:
+                    clock.set(END)
 
             assert set(statuses) <= {200, 201, 403, 422}
             assert statuses.count(201) >= 5

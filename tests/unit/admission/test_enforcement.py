@@ -12,6 +12,7 @@ from admission.enforcement.volume_checks import volume_metrics
 from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.metering.meter_status import MAX_OVERDUE_QUOTAS
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.fakes.meter_states import HUB_UID, a_meter_state, state_in
 from tests.helpers.objects.admission_examples import record_of
 from tests.helpers.objects.builders import a_core, a_metered_cluster, a_profile, a_quota, an_entry
@@ -19,7 +20,7 @@ from tests.helpers.objects.builders import a_core, a_metered_cluster, a_profile,
 
 def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -> None:
     meter = a_meter_state()
-    metering = Metering({"pods": meter}, has_profiles=False, now=datetime.now(UTC))
+    metering = Metering({"pods": meter}, has_profiles=False, now=NOW)
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
     assert judge(quota, None, metering)[:2] == ("Unknown", "NamespacesUnknown")
@@ -50,7 +51,7 @@ def test_only_clusters_other_than_shoots_can_exclude_a_namespace() -> None:
 def test_a_quota_that_limits_nothing_is_not_enforced(metrics, status, reason) -> None:
     quota = a_quota(scope="shared", selects={})
     quota["spec"]["metrics"] = dict.fromkeys(metrics, "1")
-    metering = Metering({}, has_profiles=False, now=datetime.now(UTC))
+    metering = Metering({}, has_profiles=False, now=NOW)
 
     assert judge(quota, {}, metering)[:2] == (status, reason)
 
@@ -58,7 +59,7 @@ def test_a_quota_that_limits_nothing_is_not_enforced(metrics, status, reason) ->
 @pytest.mark.parametrize("prefix", ["requests.", "limits."])
 def test_a_limit_on_a_resource_in_the_domain_of_kubernetes_is_not_enforced(prefix: str) -> None:
     meters = {"pods": a_meter_state()}
-    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC))
+    metering = Metering(meters, has_profiles=False, now=NOW)
     limits = {f"{prefix}kubernetes.io/batch-cpu": "1"}
 
     verdict = judge(a_quota(scope="shared", metrics=limits, selects={}), {}, metering)
@@ -70,7 +71,7 @@ def test_a_limit_on_a_resource_in_the_domain_of_kubernetes_is_not_enforced(prefi
 @pytest.mark.parametrize("prefix", ["", "requests.", "limits."])
 def test_a_limit_on_the_resource_name_of_a_device_class_is_not_enforced(prefix: str) -> None:
     meters = {"pods": a_meter_state()}
-    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC))
+    metering = Metering(meters, has_profiles=False, now=NOW)
     metric = f"{prefix}deviceclass.resource.kubernetes.io/fpga"
 
     verdict = judge(a_quota(scope="shared", metrics={metric: "1"}, selects={}), {}, metering)
@@ -85,7 +86,7 @@ def test_a_limit_on_the_resource_name_of_a_device_class_is_not_enforced(prefix: 
 def test_a_quota_that_only_warns_is_not_enforced_and_still_names_other_faults(metric, reason) -> None:
     quota = a_quota(scope="shared", metrics={metric: "1"}, selects={})
     quota["spec"]["action"] = "Warn"
-    metering = Metering({}, has_profiles=False, now=datetime.now(UTC))
+    metering = Metering({}, has_profiles=False, now=NOW)
 
     assert judge(quota, {}, metering)[:2] == ("False", reason)
 
@@ -98,7 +99,7 @@ def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may
         name: a_metered_cluster(name, an_entry(mayEvict=right)) for name, right in zip("ab", rights, strict=True)
     }
     meters = {"pods": state_in(*clusters.values())}
-    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC), clusters_under=lambda *_: clusters.keys())
+    metering = Metering(meters, has_profiles=False, now=NOW, clusters_under=lambda *_: clusters.keys())
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
     quota["spec"]["budget"] = {"metrics": {"requests.cpu": "10"}}
     assert judge(quota, {}, metering).status == "True"
@@ -120,7 +121,7 @@ def test_a_budget_that_evicts_is_enforced_only_if_the_meter_of_every_cluster_may
 def test_an_overdue_eviction_only_affects_its_own_quota(overdue, with_claims, reason) -> None:
     late = an_entry(mayEvict=True, overdueEvictions=[{"namespace": "platform", "name": name} for name in overdue])
     meters = {"pods": state_in(a_metered_cluster("east", an_entry(mayEvict=True)), a_metered_cluster("west", late))}
-    metering = Metering(meters, has_profiles=False, now=datetime.now(UTC), clusters_under=lambda *_: with_claims)
+    metering = Metering(meters, has_profiles=False, now=NOW, clusters_under=lambda *_: with_claims)
     quota = a_quota(name="sales", namespace="platform", scope="shared", metrics={"requests.cpu": "1"}, selects={})
     quota["spec"]["budget"] = {"metrics": {"requests.cpu": "10"}, "whenSpent": "Evict"}
 
@@ -129,7 +130,7 @@ def test_an_overdue_eviction_only_affects_its_own_quota(overdue, with_claims, re
 
 def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:
     meter = a_meter_state("Warn")
-    metering = Metering({"pods": meter}, has_profiles=False, now=datetime.now(UTC))
+    metering = Metering({"pods": meter}, has_profiles=False, now=NOW)
     quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
 
     assert judge(quota, {}, metering).reason == "OnlyWarns"
@@ -142,7 +143,7 @@ def test_a_refused_claim_only_concerns_another_namespace_under_a_shared_quota(sc
     quota = a_quota(scope=scope, metrics={"requests.cpu": "1"}, selects={})
     applied = {"metadata": {"namespace": "shop"}, "spec": applied_spec(quota)}
     uncounted = {quota_key(quota): {"other"}}
-    metering = Metering({"pods": meter}, has_profiles=False, now=datetime.now(UTC), uncounted_by_quota=uncounted)
+    metering = Metering({"pods": meter}, has_profiles=False, now=NOW, uncounted_by_quota=uncounted)
 
     assert judge(applied, {"shop": a_core("Namespace", "shop")}, metering).reason == reason
 
@@ -182,7 +183,7 @@ def test_a_limit_on_gpus_depends_on_resource_claims_if_the_cluster_has_them(metr
     meters = {"pods": pods, RESOURCE_CLAIMS: devices}
     quota = a_quota(scope="shared", metrics={metric: "1"}, selects={})
 
-    assert judge(quota, {}, Metering(meters, has_profiles=False, now=datetime.now(UTC))).reason == reason
+    assert judge(quota, {}, Metering(meters, has_profiles=False, now=NOW)).reason == reason
 
 
 @pytest.mark.parametrize(
@@ -192,7 +193,7 @@ def test_a_limit_on_gpus_depends_on_resource_claims_if_the_cluster_has_them(metr
 def test_gpus_with_a_device_class_need_the_meter_for_resource_claims(metric, reason) -> None:
     cluster = a_metered_cluster("east", an_entry(deviceClassMetrics=["requests.amd.com/gpu"]))
     pods = state_in(cluster, prices=[{"metric": "requests.amd.com/gpu", "perHour": "1"}])
-    metering = Metering({"pods": pods}, has_profiles=False, now=datetime.now(UTC))
+    metering = Metering({"pods": pods}, has_profiles=False, now=NOW)
 
     assert judge(a_quota(scope="shared", metrics={metric: "1"}, selects={}), {}, metering).reason == reason
 
@@ -238,7 +239,7 @@ def test_a_members_trouble_only_affects_the_quotas_under_which_it_has_claims(rea
 def test_fifteen_uncounted_metrics_get_each_hint_once_and_none_is_hidden(pattern: str, hint: str) -> None:
     quota = a_quota(scope="shared", metrics={pattern.format(number): "1" for number in range(15)}, selects={})
 
-    message = judge(quota, {}, Metering({}, has_profiles=False, now=datetime.now(UTC))).message
+    message = judge(quota, {}, Metering({}, has_profiles=False, now=NOW)).message
 
     assert message.count(hint) == 1
     assert "and 5 more" in message
@@ -265,7 +266,7 @@ def test_a_limit_on_volumes_must_name_a_class_of_some_profile(metric: str, statu
         "spec": {"openstack": {"constraints": {"machineTypes": [machine]}}}
     }
     volumes = volume_metrics(map(record_of, (a_profile(), with_own_volumes)))
-    metering = Metering({}, has_profiles=True, now=datetime.now(UTC), volumes=lambda: volumes)
+    metering = Metering({}, has_profiles=True, now=NOW, volumes=lambda: volumes)
 
     verdict = judge(a_quota(scope="shared", metrics={metric: "1Ti"}, selects={}), {}, metering)
 
@@ -284,4 +285,4 @@ def test_clusters_are_named_in_the_singular_or_the_plural() -> None:
 def test_each_missing_meter_is_named_once(metrics: list[str], advice: str) -> None:
     quota = a_quota(scope="shared", metrics=dict.fromkeys(metrics, "1"), selects={})
 
-    assert advice in judge(quota, {}, Metering({}, has_profiles=False, now=datetime.now(UTC))).message
+    assert advice in judge(quota, {}, Metering({}, has_profiles=False, now=NOW)).message

@@ -7,12 +7,30 @@ import pytest
 from apis.meta.storage.transaction import Committed, Delete, OutcomeUnknown, Transaction, Unavailable
 from tests.helpers.etcd.fixtures import on_durable_etcds
 from tests.helpers.etcd.process import BINARIES, EtcdProcess
-from tests.helpers.etcd.stacks import etcd_stack
-from tests.helpers.etcd.transactions import create, next_lost_answer, stored, writes
+from tests.helpers.etcd.stacks import ATTEMPT_SECONDS, EtcdStack, etcd_stack
+from tests.helpers.etcd.transactions import create, stored, writes
+from tests.helpers.fakes.clock import fast_forward
 from tests.helpers.network.fault_proxy import fault_proxy
-from tests.helpers.waiting import until
+from tests.helpers.waiting import idle, until
 
 pytestmark = pytest.mark.integration
+
+
+async def unanswered_create(stack: EtcdStack, key: str) -> asyncio.Future[Committed]:
+    """Sends a create to a silent etcd, and returns once its first attempt has timed out."""
+    writing = asyncio.ensure_future(stack.commits.commit(create(key)))
+    await idle()
+    fast_forward(ATTEMPT_SECONDS)
+    await until(lambda: stack.commits.statistics().lost_answers)
+    return writing
+
+
+async def wait_for_outcome(writing: asyncio.Future[Committed]) -> Committed:
+    """Lets each further request to a silent etcd time out, until the write ends."""
+    while not writing.done():
+        fast_forward(ATTEMPT_SECONDS)
+        await idle()
+    return await writing
 
 
 async def test_the_outcome_is_unknown_if_etcd_stays_away_after_a_txn_was_sent(
@@ -21,18 +39,17 @@ async def test_the_outcome_is_unknown_if_etcd_stays_away_after_a_txn_was_sent(
     now = [100.0]
     async with (
         fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(proxy.endpoint, prefix=prefix, attempt_seconds=0.1, monotonic=lambda: now[0]) as stack,
+        etcd_stack(proxy.endpoint, prefix=prefix, monotonic=lambda: now[0]) as stack,
     ):
         await stack.commits.commit(create("warm"))
         proxy.stall()
-        sent = asyncio.ensure_future(stack.commits.commit(create("a")))
-        await next_lost_answer(stack)
+        sent = await unanswered_create(stack, "a")
         now[0] += 5
         behind = asyncio.ensure_future(stack.commits.commit(create("b")))
         await asyncio.sleep(0)
         now[0] += 5.5
         with pytest.raises(OutcomeUnknown):
-            await sent
+            await wait_for_outcome(sent)
         proxy.flow()
         # Not sent while etcd was away, so it is either refused, or applied after etcd's return.
         [outcome] = await asyncio.gather(behind, return_exceptions=True)
@@ -46,22 +63,19 @@ async def test_a_transaction_that_waits_too_long_behind_a_stuck_write_is_never_s
     now = [100.0]
     async with (
         fault_proxy(etcd_process.port) as proxy,
-        etcd_stack(
-            proxy.endpoint, prefix=prefix, attempt_seconds=0.1, deadline_seconds=10, monotonic=lambda: now[0]
-        ) as stack,
+        etcd_stack(proxy.endpoint, prefix=prefix, deadline_seconds=10, monotonic=lambda: now[0]) as stack,
     ):
         await stack.commits.commit(create("warm"))
         proxy.stall()
-        sent = asyncio.ensure_future(stack.commits.commit(create("a")))
-        await next_lost_answer(stack)
+        sent = await unanswered_create(stack, "a")
         now[0] += 5
         behind = asyncio.ensure_future(stack.commits.commit(create("b")))
         await asyncio.sleep(0)
         now[0] += 10.5
         with pytest.raises(Unavailable):
-            await behind
+            await wait_for_outcome(behind)
         with pytest.raises(OutcomeUnknown):
-            await sent
+            await wait_for_outcome(sent)
         proxy.flow()
         assert await stored(stack, "b") is None
 
@@ -77,7 +91,7 @@ async def test_an_etcd_that_refuses_connections_is_unavailable_at_once(etcd_proc
 
 @on_durable_etcds
 async def test_every_outcome_is_true_if_etcd_is_killed_during_a_burst(own_etcd: EtcdProcess) -> None:
-    async with etcd_stack(own_etcd.endpoint, attempt_seconds=1.0) as stack:
+    async with etcd_stack(own_etcd.endpoint) as stack:
         names = (f"k{n}" for n in range(1_000_000))
         outcomes: dict[str, Committed | BaseException] = {}
         finishing = asyncio.Event()
@@ -111,11 +125,10 @@ async def test_every_outcome_is_true_if_etcd_is_killed_during_a_burst(own_etcd: 
 
 
 async def test_a_paused_etcd_delays_a_write_and_applies_it_once(own_etcd: EtcdProcess) -> None:
-    async with etcd_stack(own_etcd.endpoint, attempt_seconds=0.2) as stack:
+    async with etcd_stack(own_etcd.endpoint) as stack:
         start = (await stack.commits.commit(create("warm"))).revision
         own_etcd.pause()
-        writing = asyncio.ensure_future(stack.commits.commit(create("a")))
-        await next_lost_answer(stack)
+        writing = await unanswered_create(stack, "a")
         own_etcd.resume()
         committed = await writing
         assert await writes(stack.store, start) == [committed.revision]

@@ -8,13 +8,14 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
 
 from quotaapi.console.plugin.session import Session
 from quotaapi.kube.api_client import KubeClient
 from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
 from tests.helpers.meter.evicting_meter import EvictingMeter
 from tests.helpers.meter.metered_cluster import MeteredCluster
@@ -26,7 +27,7 @@ from tests.helpers.server.set_clock import SetClock
 
 @pytest.fixture(scope="session")
 def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
-    return SetClock(tmp_path_factory.mktemp("clock") / "now", datetime.now(UTC), has_meter=True)
+    return SetClock(tmp_path_factory.mktemp("clock") / "now", NOW, has_meter=True)
 
 
 @pytest.fixture(scope="session")

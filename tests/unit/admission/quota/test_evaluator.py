@@ -21,6 +21,7 @@ from apis.meta.storage.transaction import (
     TransactionConflict,
     Unavailable,
 )
+from tests.helpers.fakes.clock import time_out
 from tests.helpers.fakes.memory_backend import Deaf, MemoryBackend
 from tests.helpers.in_process.replica import Replica, nth_shoot, prepare, replica
 from tests.helpers.objects import builders
@@ -221,13 +222,13 @@ async def test_a_waiter_that_is_in_no_batch_in_time_is_withdrawn() -> None:
             await gate.wait()
         return await backend.commit(transaction)
 
-    async with replica(backend, commit, timeout_seconds=0.05) as one:
+    async with replica(backend, commit, timeout_seconds=20) as one:
         await prepare(one)
         first = asyncio.ensure_future(one.put(nth_shoot(1)))
         await started.wait()
 
-        with raises_status(504, "admission", 0.05):
-            await one.put(nth_shoot(2))
+        with raises_status(504, "admission", 20):
+            await time_out(one.put(nth_shoot(2)), 20, once=lambda: one.evaluator.waiting)
 
         assert one.evaluator.waiting == 0
         gate.set()

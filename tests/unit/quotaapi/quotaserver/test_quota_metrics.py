@@ -1,7 +1,7 @@
 """Usage and limits of quotas as metrics."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 
 import pytest
 
@@ -11,6 +11,7 @@ from apis.meta.storage.record import Record, encode_body
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.quotaserver.quota_metrics import quota_metrics
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, an_object
 
 
@@ -59,7 +60,7 @@ def usage(namespace: str, of: str, scope: str = "project") -> Object:
 
 def scrape(cached: Cached, max_series: int = 10) -> dict[tuple[str, ...], float]:
     """Returns the values by metric name and label values."""
-    families = quota_metrics(cached, max_series, lambda: datetime.now(UTC))  # type: ignore[arg-type]
+    families = quota_metrics(cached, max_series, lambda: NOW)  # type: ignore[arg-type]
     return {(s.name, *s.labels.values()): s.value for family in families for s in family.samples}
 
 
@@ -161,13 +162,12 @@ def test_quotas_report_whether_they_are_ready_and_enforced() -> None:
 
 
 def test_only_the_latest_decisions_of_the_last_hour_are_reported() -> None:
-    now = datetime.now(UTC).replace(microsecond=0)
 
     def decided(phase: str, minutes: int) -> Object:
-        status = {"phase": phase, "decisionTime": format_rfc3339(now - timedelta(minutes=minutes))}
+        status = {"phase": phase, "decisionTime": format_rfc3339(NOW - timedelta(minutes=minutes))}
         return a_request(name=f"request-{minutes}") | {"status": status}
 
     found = scrape(Cached(decided("Granted", 0), decided("Granted", 5), decided("Expired", 6), decided("Denied", 61)))
 
     name = "quotaapi_quota_request_decision_timestamp_seconds"
-    assert {labels[-1]: found[name, *labels] for labels in named(found, name)} == {"Granted": now.timestamp()}
+    assert {labels[-1]: found[name, *labels] for labels in named(found, name)} == {"Granted": NOW.timestamp()}

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from copy import deepcopy
-from datetime import UTC, datetime
 from typing import Any, cast
 
 import pytest
@@ -17,6 +16,7 @@ from apis.meta.errors import StatusError
 from apis.meta.patch.patches import merge
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_quota
 
 ADMINISTRATOR = "administrator"
@@ -50,7 +50,7 @@ class Server:
         return verb != "evict" or user.name == ADMINISTRATOR
 
     async def metering(self) -> Metering:
-        return Metering({}, self._has_profiles, datetime.now(UTC))
+        return Metering({}, self._has_profiles, NOW)
 
     async def write(self, user: str, quota: Object, old: Object | None = None) -> list[str]:
         """Returns the warnings. Raises StatusError."""

@@ -1,6 +1,5 @@
 """Quota: its schema, rules and row."""
 
-from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -11,6 +10,7 @@ from apis.meta.storage.record import NO_HEADER
 from apis.meta.table import cells
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_quota, an_object
 from tests.helpers.objects.prepared import faults, settle
 
@@ -22,7 +22,7 @@ def with_spec(**changes: Any) -> Object:
 
 
 def row(quota: Object) -> dict[str, object]:
-    _, *found = cells(QUOTA, quota, NO_HEADER, now=datetime.now(UTC))
+    _, *found = cells(QUOTA, quota, NO_HEADER, now=NOW)
     return {column.name: cell for column, cell in zip(QUOTA.columns, found, strict=True)}
 
 
@@ -180,7 +180,7 @@ def test_a_ledger_shows_what_is_used_and_where_it_is_limited() -> None:
     usage = an_object("QuotaUsage", name="x", namespace="dev", spec=spec, status=status)
 
     assert faults(usage) == []
-    assert cells(QUOTA_USAGE, usage, NO_HEADER, now=datetime.now(UTC))[1:5] == [
+    assert cells(QUOTA_USAGE, usage, NO_HEADER, now=NOW)[1:5] == [
         "garden-trial/q",
         "2/20 CPUs",
         "project",

@@ -2,7 +2,6 @@
 
 import asyncio
 import logging
-from datetime import UTC, datetime
 from itertools import count
 
 import pytest
@@ -15,6 +14,7 @@ from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import BatchItem, Exchange
 from quotaapi.apiserver.filters.http_logging import with_http_logging
 from quotaapi.apiserver.offload import ThreadOffload
+from tests.helpers.fakes.clock import NOW
 
 PATH = "/apis/garden.sapcloud.io/v1beta1/quotas"
 
@@ -25,7 +25,7 @@ def an_exchange(method: str, query: str = "") -> Exchange:
         make_mocked_request(method, PATH),
         request_info.parse(method, f"{PATH}{query}", GARDEN_V1BETA1),
         "id",
-        lambda: datetime.now(UTC),
+        lambda: NOW,
         offload,
     )
 

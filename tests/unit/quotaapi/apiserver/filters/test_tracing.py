@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Mapping
-from datetime import UTC, datetime
 
 import pytest
 from aiohttp import web
@@ -17,6 +16,7 @@ from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import Exchange
 from quotaapi.apiserver.filters.tracing import with_tracing
 from quotaapi.apiserver.offload import ThreadOffload
+from tests.helpers.fakes.clock import NOW
 
 CONTEXT = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 PROXY = PeerIdentity(proxy=("front-proxy-client", ()))
@@ -43,7 +43,7 @@ async def recorded(
         make_mocked_request("PUT", path, headers={"traceparent": CONTEXT}),
         request_info.parse("PUT", path, GARDEN_V1BETA1),
         "id",
-        lambda: datetime.now(UTC),
+        lambda: NOW,
         offload,
         UserInfo("ann", groups),
     )

@@ -13,6 +13,7 @@ from quotaapi.cli.verify import revisions
 from quotaapi.cli.verify.revisions import RevisionRange, Unreadable, verify
 from quotaapi.cli.verify.verifier import Verifier
 from storage.interface import RawEvent
+from tests.helpers.fakes.clock import VirtualLoop
 from tests.helpers.fakes.memory_backend import MemoryBackend
 
 REVISIONS = 5
@@ -40,25 +41,20 @@ async def busy(delay_seconds: float) -> Busy:
     return backend
 
 
-@pytest.fixture(autouse=True)
-def _short_times(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(revisions, "IDLE_SECONDS", 0.001)
-    monkeypatch.setattr(revisions, "LONGEST_IDLE_SECONDS", 0.2)
-
-
-async def test_a_slow_history_is_read_completely() -> None:
-    backend = await busy(0.05)
+def test_a_slow_history_is_read_completely() -> None:
     verifier = Verifier()
 
-    span = await verify(backend, RevisionRange(1), verifier, lambda _violation: None)
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        backend = runner.run(busy(revisions.LONGEST_IDLE_SECONDS / 4))
+        span = runner.run(verify(backend, RevisionRange(1), verifier, lambda _violation: None))
 
     assert span.last == backend.revision
     assert verifier.statistics.revisions == REVISIONS + 1
 
 
-async def test_a_history_that_never_arrives_fails_the_verification() -> None:
-    backend = await busy(60)
+def test_a_history_that_never_arrives_fails_the_verification() -> None:
+    with asyncio.Runner(loop_factory=VirtualLoop) as runner:
+        backend = runner.run(busy(revisions.LONGEST_IDLE_SECONDS * 100))
 
-    async with asyncio.timeout(20):
         with pytest.raises(Unreadable, match=r"history .*revision 1\b"):
-            await verify(backend, RevisionRange(1), Verifier(), lambda _violation: None)
+            runner.run(verify(backend, RevisionRange(1), Verifier(), lambda _violation: None))

@@ -1,6 +1,5 @@
 """The Events that tell a team about evictions."""
 
-from datetime import UTC, datetime
 from unittest.mock import AsyncMock
 
 import pytest
@@ -11,13 +10,13 @@ from quotaapi.kube.errors import KubeUnavailable, error_of
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import TIMEOUT_SECONDS, KubeResponse
 from quotaapi.meter.eviction.pod_api import CANCELLED, EVICTED, NOTICE, create_event, evict, has_rights, pod_event
+from tests.helpers.fakes.clock import NOW
 
 
 @pytest.mark.parametrize(("reason", "event_type"), [(NOTICE, "Warning"), (EVICTED, "Warning"), (CANCELLED, "Normal")])
 def test_every_event_but_a_cancellation_is_a_warning(reason: str, event_type: str) -> None:
-    now = datetime.now(UTC)
 
-    assert pod_event(Key("shop", "web"), "uid", reason, "A message.", now).body(now)["type"] == event_type
+    assert pod_event(Key("shop", "web"), "uid", reason, "A message.", NOW).body(NOW)["type"] == event_type
 
 
 async def test_a_policy_that_requires_the_pods_labels_does_not_block_its_notice() -> None:
@@ -33,7 +32,7 @@ async def test_a_policy_that_requires_the_pods_labels_does_not_block_its_notice(
         return KubeResponse(201, {})
 
     cluster = AsyncMock(request=AsyncMock(side_effect=answer))
-    await create_event(cluster, pod_event(Key("shop", "web"), "uid", NOTICE, "A message.", datetime.now(UTC)))
+    await create_event(cluster, pod_event(Key("shop", "web"), "uid", NOTICE, "A message.", NOW))
 
     assert stored == [NOTICE]
 
@@ -52,9 +51,8 @@ async def test_an_eviction_outlasts_a_webhook_that_hangs_for_its_default_timeout
         return KubeResponse(200, {"status": {"allowed": True}})
 
     cluster = AsyncMock(request=AsyncMock(side_effect=answer))
-    now = datetime.now(UTC)
 
     assert await has_rights(cluster)
-    await create_event(cluster, pod_event(Key("shop", "web"), "uid", NOTICE, "A message.", now))
-    assert await evict(cluster, {"metadata": {"namespace": "shop", "name": "web", "uid": "uid"}}, now)
+    await create_event(cluster, pod_event(Key("shop", "web"), "uid", NOTICE, "A message.", NOW))
+    assert await evict(cluster, {"metadata": {"namespace": "shop", "name": "web", "uid": "uid"}}, NOW)
     assert methods[-2:] == ["PATCH", "DELETE"]
