@@ -27,11 +27,10 @@ from tests.helpers.kubernetes.cluster import RealCluster
 
 
 class _RecordedCluster(RealCluster):
+    controllers: Sequence[str] = ("namespace",)
+
     def _api_server(self, port: int) -> Sequence[str]:
         return (*super()._api_server(port), *server_arguments(self._directory))
-
-    def _controllers(self) -> Sequence[str]:
-        return (*super()._controllers(), "--controllers=namespace-controller")
 
 
 def _definition(resource: Resource) -> Object:

@@ -80,7 +80,6 @@ def check_pods(cluster: RealCluster, namespace: str) -> None:
         return attempt("create", "--raw", path, "-f-", body=eviction | {"apiVersion": "policy/v1"})
 
     hasty = pod("hasty", terminationGracePeriodSeconds=0, **STALLING["post-start"])
-    # Without a Node of this name, the garbage collector would delete the pod.
     node = a_core("Node", namespace)
     cluster.apply(node, pod("bound", nodeName=namespace), pod("unscheduled", **STALLING["post-start"]))
     try:

@@ -49,7 +49,7 @@ class Site:
     def workload(self, kind: str, name: str, **spec: object) -> Object:
         labels = {"app": name}
         pod = a_pod(name, "", {"cpu": "1"})["spec"]
-        # The nodes send no heartbeats, so they get taints.
+        # The nodes never become ready, so they keep their taint.
         pod |= {"nodeSelector": {"team": self.team.name}, "tolerations": [{"operator": "Exists"}]}
         spec |= {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
         return a_core(kind, name, self.team.name, spec=spec) | {"apiVersion": "apps/v1"}
