@@ -27,7 +27,12 @@ tests() { PATH="$PWD/.venv/bin:$PATH" python -m pytest --quiet "$@"; }
 without_cluster() { tests --hypothesis-profile=exhaustive -m "(exhaustive or hypothesis) and not e2e and not node" "$@"; }
 with_cluster() { KUBE_BIN=$kube PATH="$kube:$PATH" tests -m exhaustive "$@"; }
 
-part_slow() { tests --numprocesses 4 --dist loadfile -m "slow and not e2e and not node and not exhaustive" tests; }
+part_slow() {
+    local slow="slow and not e2e and not node and not exhaustive" status=0
+    tests --numprocesses 4 --dist loadfile -m "$slow and not flood" tests || status=1
+    tests -m "$slow and flood" tests || status=1
+    return $status
+}
 part_properties() { without_cluster tests/unit tests/property; }
 part_servers() { without_cluster tests --ignore=tests/{unit,property}; }
 part_meter() { with_cluster tests/e2e/meter; }

@@ -73,6 +73,13 @@ def _rarer_go_collections() -> Iterator[None]:
         yield
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _no_leaked_resources() -> Iterator[None]:
+    """Makes an unclosed socket or file fail the module that leaked it, rather than some later test."""
+    yield
+    gc.collect()
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Keeps the garbage collector away from the imported modules and the collected tests, which all stay alive."""
@@ -96,7 +103,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Lets the test fork its servers, unless it is about how they start, end or use memory."""
+    if item.get_closest_marker("flood") and "PYTEST_XDIST_WORKER" in os.environ:
+        refuse = pytest.fail if os.environ.get("CI") else pytest.skip
+        refuse("a flood needs the machine to itself, so run `pytest -m flood` without --numprocesses")
+    # A test can fork its servers, unless it is about how they start, end or use memory.
     python.forks = not item.nodeid.startswith(_NEED_NEW_INTERPRETERS)
 
 

@@ -19,7 +19,7 @@ from tests.helpers.kubernetes.metering import Metering
 from tests.helpers.meter.process import MeterProcess
 from tests.helpers.server.chart import rendered
 
-pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.flood, pytest.mark.timeout(600)]
 
 CONNECTIONS = 400
 SECONDS = 20

@@ -36,7 +36,7 @@ from tests.helpers.server.chart import rendered
 from tests.helpers.server.process import peak_bytes
 from tests.helpers.waiting import until
 
-pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.flood, pytest.mark.timeout(600)]
 
 FLOW_CONTROL = ("FlowSchema", "PriorityLevelConfiguration")
 MANY = 20

@@ -187,6 +187,7 @@ async def test_a_flood_of_headers_is_refused(server: ServerProcess) -> None:
         assert line == b"" or b" 400 " in line
 
 
+@pytest.mark.flood
 async def test_thousands_of_idle_connections_do_no_harm(server: ServerProcess) -> None:
     soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     count = min(1_000, soft // 4)

@@ -10,7 +10,7 @@ from apis.meta.encoding.codec import decode_json
 from tests.helpers.objects.builders import a_binding, a_profile, a_shoot
 from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
-pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.flood, pytest.mark.timeout(240)]
 
 SHOOTS = "namespaces/large/shoots"
 SHOOT_MB = 0.5
