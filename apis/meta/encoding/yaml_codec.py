@@ -306,6 +306,6 @@ def _emit(dumper: _Dumper, value: Any, block_levels: int) -> None:
     else:
         node: Any = dumper.represent_data(value)
         is_text = isinstance(value, str)
-        plain = node.tag == dumper.resolve(yaml.ScalarNode, node.value, (True, False))  # type: ignore[no-untyped-call]
+        plain = node.tag == dumper.resolve(yaml.ScalarNode, node.value, (True, False))
         style = '"' if is_text and block_levels < 0 else node.style  # escapes line breaks
         dumper.emit(yaml.ScalarEvent(None, node.tag, (plain, is_text), node.value, style=style))
