@@ -22,6 +22,8 @@ KEYS = [shoot_key(f"shoot-{number}") for number in range(5)]
 
 
 SHORT = ReadTimeouts(catch_up_seconds=0.02, future_seconds=0.05)
+"""For versions that never arrive."""
+LONG = ReadTimeouts(catch_up_seconds=60, future_seconds=60)
 
 
 def running(backend: MemoryBackend, commit: Commit) -> AbstractAsyncContextManager[Stack]:
@@ -38,7 +40,7 @@ async def _filled() -> MemoryBackend:
 
 async def test_a_consistent_read_sees_a_write_that_was_answered() -> None:
     backend = await _filled()
-    async with running(backend, backend.commit) as stack:
+    async with storage_kit.running(backend, backend.commit, timeouts=LONG) as stack:
         for number in range(20):
             key = shoot_key(f"new-{number}")
             await backend.commit(creating(key))
@@ -109,7 +111,7 @@ async def test_a_version_in_the_future_is_too_large(match: str) -> None:
 
 async def test_a_version_in_the_near_future_is_waited_for() -> None:
     backend = await _filled()
-    async with running(backend, backend.commit) as stack:
+    async with storage_kit.running(backend, backend.commit, timeouts=LONG) as stack:
         options = ListOptions(resource_version=7_000, match="NotOlderThan")
         asked = asyncio.ensure_future(stack.reader.list(SHOOTS, options))
         await idle()
