@@ -57,7 +57,7 @@ class Epoch:
         A lost response is harmless, because bumping twice has the same effect as bumping once. At worst, the
         next Txn expects an outdated revision. It then fails its compare, and the current revision is read.
         """
-        put = b'{"key":"%b","value":"%b"}' % (self.name, wire.b64(records.EMPTY))
+        put = b'{"key":"%b","value":"%b"}' % (self.name, wire.b64(records.empty(0, records.new_txn_id())))
         answer = await self._store.client.call("/kv/put", put, timeout_seconds=timeout_seconds)
         self.revision = self._store.observe(answer)
         return self.revision

@@ -11,8 +11,6 @@ from storage.etcd import records, wire
 from storage.etcd.errors import Unanswered
 from storage.etcd.store import EtcdStore
 
-_NO_TXN = b"0000000000000000"
-
 
 class EtcdLeases:
     """A client for etcd's lease API. A lost response requires no cleanup, because leases expire on their own."""
@@ -51,7 +49,7 @@ class EtcdLeases:
         If this raises Unavailable, the key may still have been created, so `lease` must not be used again.
         """
         name = wire.b64(self._store.full_key(key))
-        value = wire.b64(records.write_id(0, _NO_TXN) + b"}\n" + body)
+        value = wire.b64(records.write_id(0, records.new_txn_id()) + b"}\n" + body)
         request = (
             b'{"compare":[{"key":"%b","target":"MOD","result":"EQUAL","mod_revision":"0"}],'
             b'"success":[{"request_put":{"key":"%b","value":"%b","lease":"%b"}}],'

@@ -15,6 +15,7 @@ unknown header field, because reading only part of it could miss a charge. A ser
 record stops serving and gives up leadership, so it doesn't delete, recount or repair anything.
 """
 
+import secrets
 from functools import lru_cache
 
 from apis.meta.storage.record import HEADER_FIELDS, NO_HEADER, UNIQUE_HEADER_MARK, Header, Record
@@ -43,8 +44,11 @@ That is enough for about thirty machine types. Caching longer headers would take
 
 _ZERO_ID = _WRITE_ID % (0, b"0" * 16)
 _EMPTY_REST = _EMPTY_HEADER + b"\n{}"
-EMPTY = _ZERO_ID + _EMPTY_REST
-"""A placeholder value, for keys that are only written to change their revision."""
+
+
+def new_txn_id() -> bytes:
+    """Returns a random ID for a Txn. Every write needs one, or a restored etcd could repeat it unnoticed."""
+    return secrets.token_hex(8).encode()
 
 
 def write_id(position: int, txn_id: bytes) -> bytes:

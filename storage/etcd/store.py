@@ -370,7 +370,7 @@ class EtcdStore:
         return await self._write("/kv/put", self._put_request(key, body))
 
     def _put_request(self, key: str, body: bytes) -> wire.Message:
-        value = records.write_id(0, secrets.token_hex(8).encode()) + records.rest(NO_HEADER, body)
+        value = records.write_id(0, records.new_txn_id()) + records.rest(NO_HEADER, body)
         return {"key": wire.b64(self.full_key(key)).decode(), "value": wire.b64(value).decode()}
 
     async def _write(self, method: str, request: wire.Message) -> int:

@@ -6,7 +6,7 @@ from storage.etcd import records, wire
 from storage.etcd.watch import decode_history_event
 from storage.interface import Expired
 
-VALUE = wire.b64(records.EMPTY).decode()
+VALUE = wire.b64(records.empty(0, records.new_txn_id())).decode()
 
 
 def _key(full: bytes) -> str:
