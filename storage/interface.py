@@ -176,6 +176,13 @@ class Subscription(Protocol):
         """
         ...
 
+    async def confirm_history(self) -> bool:
+        """Reports whether etcd has just confirmed that no restore has undone the events up to `progress`.
+
+        It returns False if etcd doesn't respond within a few seconds.
+        """
+        ...
+
     @property
     def progress(self) -> int:
         """The version up to which all matching events have been returned."""
@@ -349,6 +356,10 @@ class Backend(Protocol):
 
     def history_mark(self) -> HistoryMark | None:
         """Returns the mark of the newest write that was read for the watch cache, if there is one."""
+        ...
+
+    async def confirm_history(self) -> bool:
+        """Reports whether etcd has shown that it still has the watch cache's newest write. Raises Unavailable."""
         ...
 
     async def check_not_restored(self, mark: HistoryMark | None = None) -> None:

@@ -11,10 +11,13 @@ a restore:
    the random ID of the etcd transaction (Txn) that stored it. If etcd still has a write that this process has
    seen, all earlier writes are intact too. So checking one recent write is enough. Each Txn checks one of its
    guarded keys, namely the one that was written most recently. A watch that resumes checks the last write
-   that the cache received.
+   that the cache received, and so does a client's watch before its final bookmark.
 
-In each case, the watch cache has to be reloaded. The checks for watches raise Expired, which makes the
-reflector reload it. The checks for reads and commits call `RestoreDetector.on_restore`.
+A deletion has no write ID, but it never comes alone. If a Txn overwrites no value, it writes its epoch key (see
+`Group.bumps_epoch`). Only the keys of expired leases disappear without a write, and no client watches those.
+
+After a restore, the watch cache has to be reloaded. The checks for etcd's watches raise Expired, which makes the
+reflector reload it. The other checks call `RestoreDetector.on_restore`.
 
 A client can also bring the old history with it, in the continue token of a list. So a token has a `HistoryMark`, and
 the list expires if etcd has another Txn at the mark's revision.
@@ -49,7 +52,7 @@ class SeenWrite(NamedTuple):
 
 
 ReadWriteId = Callable[[str, int], Awaitable[bytes]]
-"""A function that returns the write ID that a key had at a given revision.
+"""A function that returns the write ID that a key had at a given revision, where 0 means the newest.
 
 The result is empty if the key or the revision doesn't exist. Raises Expired if the revision has been
 compacted.
@@ -158,6 +161,23 @@ class RestoreDetector:
             return  # compacted; the watch itself detects whether its start revision is too old
         if write_id != write.write_id:
             raise Expired(f"revision {write.revision} has other contents: etcd was restored")
+
+    async def confirm_history(self, read: ReadWriteId) -> bool:
+        """Reports whether etcd has shown that it still has the cache's most recent write. Raises Unavailable.
+
+        Unlike in `check_history`, a check that can't be made doesn't pass. A restore is reported to `on_restore`.
+        """
+        write = self._last_cached
+        if write is None:
+            return False
+        try:
+            write_id = await read(write.key, write.revision)
+        except Expired:
+            # Compaction keeps a key's current value. Another value proves nothing, because it may just be newer.
+            return await read(write.key, 0) == write.write_id
+        # The cache may have been reloaded during the read, and then needs no second reload.
+        self._report(write_id != write.write_id and write is self._last_cached)
+        return write_id == write.write_id
 
     def mark(self) -> HistoryMark | None:
         """Returns the mark of the last write that the cache received, if there is one."""

@@ -14,6 +14,7 @@ from storage.cache.continuation import Continuation, read_token, write_token
 from storage.cache.exact_lists import ExactLists
 from storage.cache.fanout import Fanout
 from storage.cache.freshness import READ_TIMEOUTS, Freshness, ReadTimeouts, check_reached
+from storage.cache.history_check import HistoryCheck
 from storage.cache.lists import CachedLists, EtcdLists
 from storage.cache.past_lists import PastLists
 from storage.cache.reflector import Reflector
@@ -56,6 +57,7 @@ class CacheReader:
         self._reflector = reflector
         self._replay = replay
         self._freshness = Freshness(backend, cache, reflector, timeouts)
+        self._history_check = HistoryCheck(backend, reflector)
         self._cached_lists = CachedLists(cache)
         self._etcd_lists = EtcdLists(backend, cache, extracts)
         self._exact_lists = ExactLists(
@@ -196,6 +198,7 @@ class CacheReader:
             cache=self._cache,
             fanout=self._fanout,
             replay=self._replay,
+            history_check=self._history_check,
             prefix=prefix,
             since=since or self._cache.version,
             wanted=wanted,

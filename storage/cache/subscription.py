@@ -27,6 +27,7 @@ from typing import Final
 
 from apis.meta.storage.transaction import Unavailable
 from storage.cache.fanout import HAND_OUT_BYTES, CacheWatcher, Fanout, QueueFull
+from storage.cache.history_check import HistoryCheck
 from storage.cache.lists import YIELD_OBJECTS
 from storage.cache.replay import RETRY_SECONDS, Replay
 from storage.cache.watch_cache import WatchCache, concerns
@@ -56,6 +57,7 @@ class CacheSubscription:
         cache: WatchCache,
         fanout: Fanout,
         replay: Replay,
+        history_check: HistoryCheck,
         prefix: str,
         since: int,
         wanted: EventFilter | None,
@@ -69,6 +71,7 @@ class CacheSubscription:
         self._cache = cache
         self._fanout = fanout
         self._replay = replay
+        self._history_check = history_check
         self._generation = replay.generation
         self._prefix = prefix
         self._reached = since
@@ -98,6 +101,9 @@ class CacheSubscription:
                 return await self._watcher.next(max(ends - loop.time(), 0.0))
             except QueueFull:
                 self._continue_after(self._watcher.progress)
+
+    async def confirm_history(self) -> bool:
+        return await self._history_check.confirm() and self._generation == self._replay.generation
 
     @property
     def progress(self) -> int:

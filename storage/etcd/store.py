@@ -247,6 +247,9 @@ class EtcdStore:
         if mark is not None:
             await self.restores.check_mark(mark, self._write_id_in)
 
+    async def confirm_history(self) -> bool:
+        return await self.restores.confirm_history(self._write_id_at)
+
     async def _write_id_in(self, revision: int) -> bytes:
         """Returns the ID of a write in `revision`, or empty bytes if it has none. Raises Expired or Unavailable."""
         if revision > await self.current_revision():

@@ -78,6 +78,9 @@ class _Translated:
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
 
+    async def confirm_history(self) -> bool:
+        return await self._subscription.confirm_history()
+
     @property
     def progress(self) -> int:
         return self._subscription.progress

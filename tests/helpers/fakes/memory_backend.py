@@ -118,6 +118,10 @@ class MemoryBackend:
     def history_mark(self) -> HistoryMark | None:
         return HistoryMark(*next(reversed(self._txn_ids.items()))) if self._txn_ids else None
 
+    async def confirm_history(self) -> bool:
+        await self._request()
+        return True
+
     async def check_not_restored(self, mark: HistoryMark | None = None) -> None:
         await self._request()
         if mark and self._txn_ids.get(mark.revision) != mark.txn_id:

@@ -1,16 +1,20 @@
 """A restored etcd hands out the same revisions again, with other contents."""
 
+import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from apis.meta.storage.transaction import Committed, OutcomeUnknown, Unavailable
 from storage.etcd.compaction import Compaction
 from storage.interface import Expired
+from tests.helpers.etcd.inspection import Backup
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
+from tests.helpers.etcd.storage_kit import deleting
 from tests.helpers.etcd.transactions import create, update
 from tests.helpers.network.fault_proxy import fault_proxy
 
@@ -171,3 +175,41 @@ async def test_compaction_does_not_report_a_restore_again(
         assert not relists
         with pytest.raises(Expired):
             await other.store.range("", revision=restored_at)
+
+
+@pytest.mark.parametrize("source", ["watch", "load"])
+async def test_a_restore_that_only_loses_a_deletion_is_noticed(own_etcd: EtcdProcess, source: str) -> None:
+    """Like a Meter's deletion, this one changes no ledger."""
+    async with etcd_stack(own_etcd.endpoint) as stack:
+        store = stack.store
+        created = await stack.commits.commit(create("key"))
+        await store.range("")
+        backup = await asyncio.to_thread(Backup, own_etcd)
+        deleted = await stack.commits.commit(deleting("key", created.revision))
+        assert deleted.revision == created.revision + 1
+        if source == "load":
+            await store.range("")
+        else:
+            async with aclosing(store.events(created.revision)) as events:
+                await anext(events)
+        assert await store.confirm_history()
+        store.restores.on_restore = Mock()
+
+        await asyncio.to_thread(backup.restore)
+        assert await store.write_progress_key() == deleted.revision
+
+        assert not await store.confirm_history()
+        store.restores.on_restore.assert_called_once()
+
+
+async def test_compaction_neither_hides_a_restore_nor_looks_like_one(own_etcd: EtcdProcess, tmp_path: Path) -> None:
+    async with two_histories(own_etcd, tmp_path) as (stack, other, restore):
+        for history in (stack, other):
+            await history.commits.commit(create("key"))
+            await history.store.range("")
+            await history.store.compact(await history.store.write_progress_key())
+        assert await stack.store.confirm_history()
+
+        restore()
+
+        assert not await stack.store.confirm_history()

@@ -154,6 +154,16 @@ async def test_a_watch_ends_when_its_time_is_up_with_a_last_bookmark(server) -> 
     assert await answer.content.read() == b""
 
 
+@pytest.mark.parametrize("is_stopping", [False, True])
+async def test_without_etcd_a_watch_ends_cleanly_but_without_a_bookmark(server, is_stopping: bool) -> None:
+    await server.quotas.storage.backend.go_down()
+    answer = await open_watch(server, resourceVersion="1999", timeoutSeconds="1", allowWatchBookmarks="true")
+    if is_stopping:
+        server.watches.end()
+
+    assert (answer.status, await answer.content.read()) == (200, b"")
+
+
 async def test_the_end_of_the_server_ends_watches_cleanly(server) -> None:
     answer = await open_watch(server, resourceVersion="1999", allowWatchBookmarks="true")
     await store(server, "a")

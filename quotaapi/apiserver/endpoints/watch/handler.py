@@ -23,6 +23,9 @@ a minute is closed (see `quotaapi.https.connection`).
 *The end of the stream.* Once the response has started, an error is sent as an ERROR event, and the client
 lists again. The stream ends without an error when it times out, when the server stops, or when events are
 temporarily unavailable. The client then resumes from the last resourceVersion that it saw.
+
+*The final bookmark* also tells the client that etcd wasn't restored, so it is left out unless etcd confirms that. The
+stream ends cleanly either way (decision 111).
 """
 
 import asyncio
@@ -165,10 +168,11 @@ class _WatchServer:
             del events  # They also refer to the objects' previous values.
             await self._write_events(changes)
             del changes  # An idle watch must not keep objects in memory.
-            if bookmarks and loop.time() >= self.bookmark_at:
+            # Once the time is up, a periodic bookmark would pass for the final one.
+            if bookmarks and self.bookmark_at <= loop.time() < self.ends_at:
                 self.bookmark_at = loop.time() + self.watches.bookmark_interval_seconds()
                 await self._write_bookmark(subscription.progress)
-        if bookmarks:
+        if bookmarks and await subscription.confirm_history():
             await self._write_bookmark(subscription.progress)
         await self.response.write_eof()
 
