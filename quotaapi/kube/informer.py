@@ -11,6 +11,10 @@ mentioned are removed. Pages update the copy in place, so the collection is neve
 While the collection can't be read, the copy is left unchanged. That is true even after a 404, which may just
 come from a proxy without a backend. Emptying the copy in that case would turn off policies or release quota
 that is still in use.
+
+A restored etcd reuses its revisions, so a resumed watch could miss changes. That is why the informer lists again if a
+watch ends early. quotaapi's servers also check for a restore before a watch's final bookmark, so **their watches are
+only resumed from a final bookmark that is still recent** (decision 111).
 """
 
 import asyncio
@@ -20,6 +24,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Final, Generic, TypeVar
 
+from apis.group import GROUP
 from apis.meta.backoff import Backoff
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -39,6 +44,11 @@ WATCH_SECONDS: Final = 45
 
 Behind a proxy, only the end of a watch tells a quiet collection from a dead connection. A dead one is abandoned after
 55 seconds, which leaves 35 seconds to list the collection before the copy is 90 seconds old.
+"""
+MAX_BOOKMARK_AGE_SECONDS: Final = 10.0
+"""How long after the planned end of a watch its final bookmark is trusted.
+
+If the server or this process was frozen for longer, etcd may have been restored since the server checked it.
 """
 PAUSE_SECONDS: Final = 1.0
 """The minimum time between the starts of two lists, which prevents a busy loop if watches end immediately."""
@@ -259,14 +269,9 @@ class Informer(Generic[T]):
         """Watches for changes, starting at a list's resourceVersion, until a new list is needed."""
         try:
             while self._watches and (version := await self._watch(version)):
-                if not await self._can_resume(version):
-                    break
+                pass
         finally:
             self._end_watch()
-
-    async def _can_resume(self, _version: str) -> bool:
-        """Lets a subclass ask for a new list even after the regular end of a watch."""
-        return True
 
     def _end_watch(self) -> None:
         self._has_watch = False
@@ -275,12 +280,11 @@ class Informer(Generic[T]):
         """Runs one watch and applies its events.
 
         Returns the resourceVersion to resume from, or "" to list again.
-
-        If a watch ends early, etcd might have been restored from a backup. Our resourceVersion could then be
-        ahead of etcd's, and a resumed watch would deliver no events. So in that case, we list again.
         """
         seconds = self._relist_seconds or WATCH_SECONDS
-        earliest_end = time.monotonic() + seconds - PAUSE_SECONDS
+        planned_end = time.monotonic() + seconds
+        earliest_end = planned_end - PAUSE_SECONDS
+        has_final_bookmark = False
         query = {**self._watch_query, "resourceVersion": version, "allowWatchBookmarks": "true"}
         events = self._client.watch(self.path, query=query, seconds=seconds)
         async with aclosing(events):
@@ -295,10 +299,15 @@ class Informer(Generic[T]):
                     return ""
                 self.heard_at = time.monotonic()
                 version = text_at(obj, "metadata", "resourceVersion") or version
+                has_final_bookmark = kind == "BOOKMARK" and self.heard_at >= earliest_end
                 if kind != "BOOKMARK":
                     self._apply_event(obj, is_deleted=kind == "DELETED")
         self.heard_at = time.monotonic()
-        return "" if self._relist_seconds or time.monotonic() < earliest_end else version
+        if self.path.startswith(f"/apis/{GROUP}/"):
+            can_resume = has_final_bookmark and self.heard_at <= planned_end + MAX_BOOKMARK_AGE_SECONDS
+        else:
+            can_resume = self.heard_at >= earliest_end
+        return version if can_resume and not self._relist_seconds else ""
 
     def _apply_event(self, obj: Object, *, is_deleted: bool) -> None:
         if self._seen is not None:

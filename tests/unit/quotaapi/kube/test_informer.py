@@ -3,7 +3,9 @@
 import asyncio
 from collections.abc import AsyncGenerator
 from typing import Any
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
+
+import pytest
 
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeUnavailable
@@ -61,6 +63,42 @@ async def test_after_an_expired_watch_the_values_are_stale_until_the_next_list()
 
     await until(lambda: Key("", "old") in informer.values)
     assert (while_pausing, informer.is_watching) == ([False], True)
+
+
+METERS = "/apis/garden.sapcloud.io/v1beta1/meters"
+
+
+@pytest.mark.parametrize(
+    ("path", "last_event", "arrives_at", "ends_at", "is_resumed"),
+    [
+        pytest.param(METERS, "BOOKMARK", 45, 45, True, id="a final bookmark"),
+        pytest.param(METERS, "BOOKMARK", 48, 48, True, id="a slow check"),
+        pytest.param(METERS, "ADDED", 45, 45, False, id="no bookmark"),
+        pytest.param(METERS, "BOOKMARK", 30, 45, False, id="a periodic bookmark"),
+        pytest.param(METERS, "BOOKMARK", 30, 30, False, id="a server that stops"),
+        pytest.param(METERS, "BOOKMARK", 60, 60, False, id="frozen before the bookmark"),
+        pytest.param(METERS, "BOOKMARK", 45, 60, False, id="frozen after the bookmark"),
+        pytest.param("/api/v1/pods", "ADDED", 30, 45, True, id="Kubernetes needs no bookmark"),
+    ],
+)
+async def test_our_watches_are_only_resumed_from_a_timely_final_bookmark(
+    monkeypatch: pytest.MonkeyPatch, *, path: str, last_event: str, arrives_at: int, ends_at: int, is_resumed: bool
+) -> None:
+    monotonic = Mock(return_value=0)
+    monkeypatch.setattr("quotaapi.kube.informer.time", Mock(monotonic=monotonic))
+
+    async def watch(*_what: object, **_how: object) -> AsyncGenerator[Object, None]:
+        if client.watch.call_count > 1:
+            await asyncio.Event().wait()
+        monotonic.return_value = arrives_at
+        yield {"type": last_event, "object": {"metadata": {"name": "new", "resourceVersion": "101"}}}
+        monotonic.return_value = ends_at
+
+    client = Mock(request=Mock(wraps=Restored().request), watch=Mock(wraps=watch))
+    run_during_test(Informer(client, path, bool).run())
+
+    await until(lambda: client.watch.call_count == 2)
+    assert client.request.call_count == (1 if is_resumed else 2)
 
 
 async def test_an_odd_response_is_reported_and_ends_nothing() -> None:
