@@ -20,8 +20,9 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer, without_managed_fields
 from quotaapi.meter.api_resources import CLAIMS, CLUSTERS, QUOTAS, ApiResource
 from quotaapi.meter.claims.batches import Batcher
+from quotaapi.meter.claims.cache import ClaimCache
+from quotaapi.meter.claims.claim_format import Claim
 from quotaapi.meter.claims.client import ClaimStore
-from quotaapi.meter.claims.informer import ClaimInformer
 from quotaapi.meter.cluster.context import reduced_meter
 from quotaapi.meter.settings import MeterSettings
 
@@ -51,7 +52,7 @@ class Members:
     def __init__(self, session: aiohttp.ClientSession, client: KubeClient) -> None:
         self._session = session
         self._client = client
-        self._claims: list[ClaimInformer] = []
+        self._claims: list[Informer[Claim]] = []
         self._lists = 0
         self.retries: Counter[int] = Counter()
 
@@ -99,11 +100,11 @@ class Members:
             self.retries[response.status] += 1
             await asyncio.sleep(1)
 
-    def _claim_informer(self, cluster: str, meter: str, listed: Callable[[], None]) -> ClaimInformer:
+    def _claim_informer(self, cluster: str, meter: str, listed: Callable[[], None]) -> Informer[Claim]:
         plural, _, group = meter.partition(".")
         batcher = Batcher(self._client, CLAIMS.path())
         store = ClaimStore(batcher, MeterSettings(cluster), ApiResource(group, "v1", plural), None, is_member=True)
-        return ClaimInformer(self._client, store, lambda _key, _before: None, listed)
+        return ClaimCache(self._client, store, lambda _key, _before: None, listed).informer
 
     def _count_list(self) -> None:
         self._lists += 1

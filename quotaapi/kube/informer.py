@@ -104,6 +104,8 @@ class Informer(Generic[T]):
 
     * `changed(key, old_value)`, called for each value that changes;
     * `listed()`, called after each list;
+    * `after_first_page()`, awaited before a list continues with its other pages, while the watch is already running;
+    * `watch_ended()`, called when a watch can't be resumed;
     * `updated()`, called after each list or failure, and after each event once the informer has synced.
 
     The options are:
@@ -122,6 +124,7 @@ class Informer(Generic[T]):
     * `synced` is set after the first successful list.
     * `tried` is set after the first attempt to list, even if it failed.
     * `error` is the most recent failure since the last successful list.
+    * `has_watch` is true from the first page of a list until a watch can't be resumed.
     * `is_watching` is false from the end of a watch until the next list is complete, so `values` may be stale.
     * `heard_at` is the monotonic time of the last sign of life: a list, an event or the regular end of a watch.
     """
@@ -134,6 +137,8 @@ class Informer(Generic[T]):
         changed: Callable[[Key, T | None], None] = lambda _key, _before: None,
         *,
         listed: Callable[[], None] = lambda: None,
+        after_first_page: Callable[[], Awaitable[None]] | None = None,
+        watch_ended: Callable[[], None] = lambda: None,
         updated: Callable[[], None] = lambda: None,
         selector: str = "",
         key: Callable[[Object], Key | None] = key_of,
@@ -149,6 +154,8 @@ class Informer(Generic[T]):
         self._key = key
         self._changed = changed
         self._listed = listed
+        self._after_first_page = after_first_page
+        self._watch_ended = watch_ended
         self._updated = updated
         self.selection = {"fieldSelector": selector} if selector else {}
         self._optional = optional
@@ -161,14 +168,14 @@ class Informer(Generic[T]):
         self.tried = asyncio.Event()
         self.error: Exception | None = None
         self.heard_at = time.monotonic()
-        self._has_watch = False
+        self.has_watch = False
         self._abandoned_lists = 0
         self._seen: set[Key | None] | None = None
         """The keys that the current list or its watch has mentioned. It is None once the list is complete."""
 
     @property
     def is_watching(self) -> bool:
-        return self._has_watch and self._seen is None
+        return self.has_watch and self._seen is None
 
     @property
     def fault(self) -> str:
@@ -202,15 +209,25 @@ class Informer(Generic[T]):
 
     def put(self, obj: Object) -> None:
         if (key := self._key(obj)) is not None:
-            before = self.values.get(key)
-            value = self._convert(obj)
-            if key not in self.values or value != before:
-                self.values[key] = value
-                self._changed(key, before)
+            self._set(key, self._convert(obj))
 
     def remove(self, obj: Object) -> None:
-        if (key := self._key(obj)) is not None and key in self.values:
-            self._changed(key, self.values.pop(key))
+        if (key := self._key(obj)) is not None:
+            self._discard(key)
+
+    def may_be_stale(self, key: Key) -> bool:
+        """Reports whether the watches may have missed a change to an object, and no list has made up for it yet."""
+        is_listed = self._seen is None or key in self._seen
+        return not (is_listed and self.has_watch)
+
+    def record_read(self, key: Key, value: T | None) -> None:
+        """Stores a value that the caller has read from the server. None means that the object doesn't exist."""
+        if not self.may_be_stale(key):
+            return  # A late response must not undo one of the watch's events.
+        if value is None:
+            self._discard(key)
+        else:
+            self._set(key, value)
 
     def clear(self) -> None:
         """Removes all values. Call it if the resource no longer exists."""
@@ -220,6 +237,16 @@ class Informer(Generic[T]):
 
     def _keep_only(self, keys: set[Key | None]) -> None:
         for key in self.values.keys() - keys:
+            self._discard(key)
+
+    def _set(self, key: Key, value: T) -> None:
+        before = self.values.get(key)
+        if key not in self.values or value != before:
+            self.values[key] = value
+            self._changed(key, before)
+
+    def _discard(self, key: Key) -> None:
+        if key in self.values:
             self._changed(key, self.values.pop(key))
 
     async def _list_and_watch(self) -> None:
@@ -227,7 +254,7 @@ class Informer(Generic[T]):
         self._seen = set()
         async with aclosing(list_pages(self._client, self.path, self.selection, self._put_listed)) as pages:
             first = await anext(pages)
-            self._has_watch = self._watches
+            self.has_watch = self._watches
             # In a TaskGroup, a failure of the watch would always cancel the list.
             watch = asyncio.create_task(self._follow(first.version))  # noqa: TID251
             try:
@@ -246,9 +273,11 @@ class Informer(Generic[T]):
 
     async def _read_remaining(self, pages: AsyncIterator[Progress]) -> bool:
         """Reads the pages after the first. Returns False if the list should start over, to get a new watch."""
+        if self._after_first_page:
+            await self._after_first_page()
         may_abandon = self._watches and self.synced.is_set() and self._abandoned_lists < MAX_ABANDONED_LISTS
         async for page in pages:
-            if may_abandon and not self._has_watch and not page.is_complete:
+            if may_abandon and not self.has_watch and not page.is_complete:
                 self._abandoned_lists += 1
                 return False
         return True
@@ -274,7 +303,9 @@ class Informer(Generic[T]):
             self._end_watch()
 
     def _end_watch(self) -> None:
-        self._has_watch = False
+        if self.has_watch:
+            self.has_watch = False
+            self._watch_ended()
 
     async def _watch(self, version: str) -> str:
         """Runs one watch and applies its events.

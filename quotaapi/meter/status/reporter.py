@@ -192,7 +192,10 @@ class Reporter:
         inventory = self._inventory
         stored = self._stored()
         is_listing = not (
-            self.skipped or inventory.claims.error or inventory.objects.error or inventory.objects.synced.is_set()
+            self.skipped
+            or inventory.claims.informer.error
+            or inventory.objects.error
+            or inventory.objects.synced.is_set()
         )
         return is_listing and stored is not None and not (is_silent(stored) or explains_silence(stored))
 

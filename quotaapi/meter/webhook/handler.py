@@ -211,7 +211,7 @@ class Webhook:
             behind = self._meter_with_backlog(key.namespace, amounts)
             # The server may have come back with a restored etcd. If it has only moved, as in an upgrade, the
             # informer needs enough time for two more attempts.
-            is_cut_off = claims.synced.is_set() and not claims.is_verified
+            is_cut_off = claims.informer.synced.is_set() and not claims.is_verified
             is_late = time.monotonic() > began + MAX_WAIT_SECONDS * (2 if is_cut_off else 1)
             if is_late or (not behind and inventory.knows_backlog(key)):
                 break
@@ -219,7 +219,7 @@ class Webhook:
         if behind:
             raise refusals.backlog(inventory, key, behind)
         if is_cut_off:
-            raise self._outage(claims.fault or "the meter is reloading its claims")
+            raise self._outage(claims.informer.fault or "the meter is reloading its claims")
 
     def _meter_with_backlog(self, namespace: str, amounts: Usage) -> str:
         """Returns the name of a Meter whose backlog might count against the namespace's quotas.

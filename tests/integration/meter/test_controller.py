@@ -204,7 +204,7 @@ async def test_a_pod_that_ran_and_ended_unseen_does_not_pass_for_a_reservation(s
     claim["status"]["running"] = {"pods": "1"}
     if night:
         mark_stopped(claim)
-    scene.inventory.claims.put(claim)
+    scene.inventory.claims.informer.put(claim)
 
     assert not Comparison(scene.inventory).is_waiting(scene.key)
     assert await scene.first_result() == "released"

@@ -63,7 +63,7 @@ class Replica:
         await until(lambda: self._context.labels(self.team) and self._context.limited)
         inventory = self._inventories[name] = Inventory(reduced_meter(answer.body), self._context)
         self._start(inventory.run())
-        await until(lambda: inventory.objects.is_watching and inventory.claims.synced.is_set())
+        await until(lambda: inventory.objects.is_watching and inventory.claims.informer.synced.is_set())
         return inventory
 
     async def review(self, name: str = "web", cpu: str = "1", **fields: object) -> Object:

@@ -109,7 +109,7 @@ def test_a_long_repricing_only_keeps_a_meter_unready_if_a_limit_depends_on_it(
 async def test_a_long_first_list_does_not_hide_whether_another_replica_works(monkeypatch, reason, has_peer) -> None:
     inventory = an_inventory("Deny", [])
     inventory.fault = "/api/v1/pods has not been listed yet"
-    inventory.claims.error = None
+    inventory.claims.informer.error = None
     inventory.objects = Mock(error=None, forbidden=False, synced=asyncio.Event())
     stored = {"name": "pods", "observedGeneration": 1, "conditions": [{"type": "Ready", "reason": reason}]}
     inventory.context.membership.entry.return_value = stored

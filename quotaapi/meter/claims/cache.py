@@ -1,12 +1,12 @@
 """Watches one Meter's claims, finds them by the keys of their objects, and checks that a restore hasn't lost any.
 
-Whenever a watch ends early, as it does when a server restarts, the server's etcd may have been restored from a backup.
+Whenever a watch can't be resumed, as after a server's restart, the server's etcd may have been restored from a backup.
 A full quota could then look empty, so the webhook waits until the cache is *verified*: it has no claim that the server
 has lost. Objects whose claims are missing then show up in the backlog.
 
 A complete list verifies the cache, but in a large cluster that takes longer than a review can wait. There is a quicker
 way, because a restore only loses the most recent writes. **If one cached claim is still stored unchanged, no earlier
-write was lost.** So when a watch ends, the informer sets aside the newest claims. Once the next watch has started, it
+write was lost.** So when a watch ends, the cache sets aside the newest claims. Once the next watch has started, it
 reads them again, newest first, until it finds one that is unchanged. That is usually the first. The newer ones have
 just been read, so the whole cache is then verified. If none is unchanged, the webhook has to wait for the list.
 
@@ -20,7 +20,7 @@ A verified cache can still lack the changes between the two watches, until the l
 
 import asyncio
 import heapq
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from apis.meta.unstructured import own_namespace
@@ -28,7 +28,6 @@ from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.informer import Informer
 from quotaapi.kube.keys import Key
-from quotaapi.kube.listing import Progress
 from quotaapi.meter.claims.claim_format import Claim, parse_claim
 from quotaapi.meter.claims.client import ClaimStore
 
@@ -38,8 +37,8 @@ NEWEST_CLAIMS: Final = 1024
 _READ_AT_ONCE: Final = 32
 
 
-class ClaimInformer(Informer[Claim]):
-    """An informer whose `values` map the key of an object to its claim.
+class ClaimCache:
+    """Caches one Meter's claims. `values` maps the key of an object to its claim.
 
     While a claim moves to another namespace, the object has several claims (see `claim_moves`). `values` then
     has the one that most needs to follow the object, and `of` returns them all. `changed` is called for any of them.
@@ -54,21 +53,25 @@ class ClaimInformer(Informer[Claim]):
         changed: Callable[[Key, Claim | None], None],
         verified: Callable[[], None],
     ) -> None:
-        super().__init__(
+        self.informer = Informer(
             server,
             store.collection,
             parse_claim,
-            changed,
-            listed=self._verify,
+            self._index,
+            listed=self._mark_verified,
+            after_first_page=self._verify_early,
+            watch_ended=self._set_aside_newest,
             selector=store.selector,
             key=self._key_of,
         )
+        self.values: dict[Key, Claim] = {}
         self._store = store
+        self._changed = changed
         self._verified = verified
         self._several: dict[Key, list[Claim]] = {}
         self._newest: list[tuple[Key, Claim]] = []
-        self._unverified: set[tuple[str, Key]] = set()
-        """The hub's namespace and the object's key for each claim that was cached after `_newest` was set aside."""
+        self._unverified: set[Key] = set()
+        """The informer's key for each claim that was cached after `_newest` was set aside."""
         self.is_verified = False
 
     def of(self, key: Key) -> Sequence[Claim]:
@@ -81,94 +84,69 @@ class ClaimInformer(Informer[Claim]):
 
     async def refresh(self, namespace: str, key: Key) -> None:
         """Reads an object's claim into the cache, if the watches may have missed a change. Raises KubeError."""
-        if self._may_be_stale(namespace, key):
-            await self._read(namespace, key)
+        claim_key = _claim_key(namespace, key)
+        if self.informer.may_be_stale(claim_key):
+            await self._read(claim_key)
 
-    def put(self, obj: Object) -> None:
-        if key := self._store.object_key(obj):
-            self._update(own_namespace(obj), key, parse_claim(obj))
-
-    def remove(self, obj: Object) -> None:
-        if key := self._store.object_key(obj):
-            self._update(own_namespace(obj), key, None)
-
-    def _keep_only(self, keys: set[Key | None]) -> None:
-        gone = [(key, claim) for key, claim in self._claims() if _claim_key(claim.namespace, key) not in keys]
-        for key, claim in gone:
-            self._update(claim.namespace, key, None)
-
-    def _end_watch(self) -> None:
-        super()._end_watch()
+    def _set_aside_newest(self) -> None:
         if self.is_verified:
             self.is_verified = False
-            self._newest = heapq.nlargest(NEWEST_CLAIMS, self._claims(), key=_write_order)
+            self._newest = heapq.nlargest(NEWEST_CLAIMS, self.informer.values.items(), key=_write_order)
 
-    async def _read_remaining(self, pages: AsyncIterator[Progress]) -> bool:
-        await self._refresh_unverified()
-        if await self._has_unchanged_claim() and self._has_watch:
-            self.error = None
-            self._verify()
-        return await super()._read_remaining(pages)
-
-    async def _refresh_unverified(self) -> None:
-        stale = [(namespace, key) for namespace, key in self._unverified if self._may_be_stale(namespace, key)]
+    async def _verify_early(self) -> None:
+        """Tries to verify the cache without the rest of the list. Raises KubeError."""
+        stale = list(filter(self.informer.may_be_stale, self._unverified))
         for start in range(0, len(stale), _READ_AT_ONCE):
             await self._read_all(stale[start : start + _READ_AT_ONCE])
+        if await self._has_unchanged_claim() and self.informer.has_watch:
+            self.informer.error = None
+            self._mark_verified()
 
     async def _has_unchanged_claim(self) -> bool:
         """Reads the newest claims until one is unchanged, and reports whether there is one. Raises KubeError."""
         for start in range(0, len(self._newest), _READ_AT_ONCE):
-            cached = self._newest[start : start + _READ_AT_ONCE]
-            stored = await self._read_all((claim.namespace, key) for key, claim in cached)
-            if any(claim in stored for _, claim in cached):
+            cached = dict(self._newest[start : start + _READ_AT_ONCE])
+            stored = await self._read_all(cached)
+            if any(claim in stored for claim in cached.values()):
                 return True
         return False
 
-    async def _read_all(self, wanted: Iterable[tuple[str, Key]]) -> list[Claim | None]:
+    def _mark_verified(self) -> None:
+        self._newest = []
+        self._unverified.clear()
+        self.is_verified = self.informer.has_watch
+        self._verified()
+
+    async def _read_all(self, claim_keys: Iterable[Key]) -> list[Claim | None]:
         """Reads claims concurrently. If a read fails, it waits for the others before it raises KubeError."""
-        reads = (self._read(namespace, key) for namespace, key in wanted)
         claims = []
-        for outcome in await asyncio.gather(*reads, return_exceptions=True):
+        for outcome in await asyncio.gather(*map(self._read, claim_keys), return_exceptions=True):
             if isinstance(outcome, BaseException):
                 raise outcome
             claims.append(outcome)
         return claims
 
-    def _verify(self) -> None:
-        self._newest = []
-        self._unverified.clear()
-        self.is_verified = self._has_watch
-        self._verified()
-
-    async def _read(self, namespace: str, key: Key) -> Claim | None:
+    async def _read(self, claim_key: Key) -> Claim | None:
+        namespace, key = _split(claim_key)
         claim = await self._store.get(key, namespace)
-        # Once the watch covers a claim, a late response must not undo one of its events.
-        if self._may_be_stale(namespace, key):
-            self._update(namespace, key, claim)
+        self.informer.record_read(claim_key, claim)
         return claim
-
-    def _may_be_stale(self, namespace: str, key: Key) -> bool:
-        is_listed = self._seen is None or _claim_key(namespace, key) in self._seen
-        return not (is_listed and self._has_watch)
-
-    def _claims(self) -> Iterator[tuple[Key, Claim]]:
-        return ((key, claim) for key in self.values for claim in self.of(key))
 
     def _key_of(self, claim: Object) -> Key | None:
         key = self._store.object_key(claim)
         return key and _claim_key(own_namespace(claim), key)
 
-    def _update(self, namespace: str, key: Key, new: Claim | None) -> None:
-        if new == self.stored_in(namespace, key):
-            return
+    def _index(self, claim_key: Key, _before: Claim | None) -> None:
+        namespace, key = _split(claim_key)
+        new = self.informer.values.get(claim_key)
         before = self.values.get(key)
         claims = [claim for claim in self.of(key) if claim.namespace != namespace]
         if new:
             claims.append(new)
         if new and self._newest:
-            self._unverified.add((namespace, key))
+            self._unverified.add(claim_key)
         else:
-            self._unverified.discard((namespace, key))
+            self._unverified.discard(claim_key)
         if len(claims) > 1:
             self._several[key] = claims
         else:
@@ -186,8 +164,14 @@ def _write_order(entry: tuple[Key, Claim]) -> int:
 
 
 def _claim_key(namespace: str, key: Key) -> Key:
-    """Returns a key that tells an object's claims apart by their namespace on the hub."""
+    """Returns the informer's key, which tells an object's claims apart by their namespace on the hub."""
     return key if namespace == key.namespace else Key(f"{namespace}/{key.namespace}", key.name)
+
+
+def _split(claim_key: Key) -> tuple[str, Key]:
+    """Returns the hub's namespace and the object's key. This is the inverse of `_claim_key`."""
+    on_hub, separator, in_cluster = claim_key.namespace.partition("/")
+    return on_hub, Key(in_cluster, claim_key.name) if separator else claim_key
 
 
 def _main(claims: Iterable[Claim]) -> Claim:
