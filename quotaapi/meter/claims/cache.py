@@ -21,12 +21,13 @@ A verified cache can still lack the changes between the two watches, until the l
 import asyncio
 import heapq
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from typing import Final
 
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.informer import Informer
+from quotaapi.kube.informer import PAUSE_SECONDS, Informer
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims.claim_format import Claim, parse_claim
 from quotaapi.meter.claims.client import ClaimStore
@@ -72,7 +73,16 @@ class ClaimCache:
         self._newest: list[tuple[Key, Claim]] = []
         self._unverified: set[Key] = set()
         """The informer's key for each claim that was cached after `_newest` was set aside."""
+        self._is_awaited = asyncio.Event()
         self.is_verified = False
+
+    async def run(self) -> None:
+        """Keeps the cache up to date until it is cancelled."""
+        await self.informer.run(self._pause)
+
+    def retry_soon(self) -> None:
+        """Shortens the pause before the next list. After a long outage, it is longer than a review can wait."""
+        self._is_awaited.set()
 
     def of(self, key: Key) -> Sequence[Claim]:
         """Returns all claims of an object."""
@@ -87,6 +97,13 @@ class ClaimCache:
         claim_key = _claim_key(namespace, key)
         if self.informer.may_be_stale(claim_key):
             await self._read(claim_key)
+
+    async def _pause(self, seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await asyncio.sleep(PAUSE_SECONDS)
+                await self._is_awaited.wait()
+        self._is_awaited.clear()
 
     def _set_aside_newest(self) -> None:
         if self.is_verified:

@@ -212,6 +212,8 @@ class Webhook:
             # The server may have come back with a restored etcd. If it has only moved, as in an upgrade, the
             # informer needs enough time for two more attempts.
             is_cut_off = claims.informer.synced.is_set() and not claims.is_verified
+            if is_cut_off:
+                claims.retry_soon()
             is_late = time.monotonic() > began + MAX_WAIT_SECONDS * (2 if is_cut_off else 1)
             if is_late or (not behind and inventory.knows_backlog(key)):
                 break
