@@ -13,9 +13,11 @@ from collections.abc import Collection, Container
 from dataclasses import replace
 
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metering.meter import count_metric
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.metering.meter import PODS, count_metric
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_CLAIMED_METRICS
 from apis.meta.types.quantity import NANOS
+from apis.meta.types.units import ZERO
 from quotaapi.meter.claims import rule
 from quotaapi.meter.claims.claim_format import Claim
 from quotaapi.meter.inventory.evaluator import PricedObject
@@ -58,6 +60,23 @@ class Charges:
 
         kept = sorted(amounts, key=priority)[:MAX_CLAIMED_METRICS]
         return {metric: amounts[metric] for metric in kept}
+
+    def grown_metrics(self, found: PricedObject, claim: Claim, limited: Container[str]) -> set[str]:
+        """Returns the metrics in which an object has outgrown its claim.
+
+        The result leaves out `cost` and any metric that the claim lacks, because a new price or limit explains those.
+        But lacking metrics do count if the claim is for an earlier object of that name, or for a pod that was gated.
+        """
+        state = claim.state
+        # This runs for every object after a list, so rule out the usual case cheaply.
+        if all(
+            metric == COST or nanos <= state.asked.get(metric, ZERO) or nanos <= state.observed.get(metric, ZERO)
+            for metric, nanos in found.price.usage.items()
+        ):
+            return set()
+        grown = rule.excess(self.cost(found, claim, limited), state.charged).keys() - {COST}
+        was_gated = PODS in grown
+        return grown if was_gated or found.version.uid not in state.uids else grown & state.charged.keys()
 
     def running(self, found: PricedObject, claim: Claim | None, limited: Container[str]) -> Usage:
         """Returns the amounts that an object is billed for. The result is empty unless the object is running.
