@@ -17,7 +17,7 @@ from admission.meter_pricing.limited_metrics import parse_quota
 from hack.bench.servers import BenchError
 from hack.bench.workloads import API_VERSION, Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.informer import Informer, without_managed_fields
+from quotaapi.kube.informer import Informer, RestoreSafeInformer, without_managed_fields
 from quotaapi.meter.api_resources import CLAIMS, CLUSTERS, QUOTAS, ApiResource
 from quotaapi.meter.claims.batches import Batcher
 from quotaapi.meter.claims.cache import ClaimCache
@@ -70,9 +70,11 @@ class Members:
         claims = [self._claim_informer(cluster, meter, self._count_list) for meter in METERS]
         self._claims += claims
         informers: list[Informer[Any]] = [
-            Informer(self._client, f"{API}/meters", reduced_meter, watch_query=only_specs),
-            Informer(self._client, QUOTAS.path(), parse_quota, watch_query=only_specs),
-            Informer(self._client, CLUSTERS.path(), without_managed_fields, selector=f"metadata.name={cluster}"),
+            RestoreSafeInformer(self._client, f"{API}/meters", reduced_meter, watch_query=only_specs),
+            RestoreSafeInformer(self._client, QUOTAS.path(), parse_quota, watch_query=only_specs),
+            RestoreSafeInformer(
+                self._client, CLUSTERS.path(), without_managed_fields, selector=f"metadata.name={cluster}"
+            ),
             *claims,
         ]
         started = [tasks.create_task(self._report(cluster)), tasks.create_task(self._beat(cluster))]

@@ -13,8 +13,7 @@ come from a proxy without a backend. Emptying the copy in that case would turn o
 that is still in use.
 
 A restored etcd reuses its revisions, so a resumed watch could miss changes. That is why the informer lists again if a
-watch ends early. quotaapi's servers also check for a restore before a watch's final bookmark, so **their watches are
-only resumed from a final bookmark that is still recent** (decision 111).
+watch ends early.
 """
 
 import asyncio
@@ -22,9 +21,8 @@ import logging
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing
-from typing import TYPE_CHECKING, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Final, Generic, TypeVar
 
-from apis.group import GROUP
 from apis.meta.backoff import Backoff
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -128,6 +126,8 @@ class Informer(Generic[T]):
     * `is_watching` is false from the end of a watch until the next list is complete, so `values` may be stale.
     * `heard_at` is the monotonic time of the last sign of life: a list, an event or the regular end of a watch.
     """
+
+    needs_final_bookmark: ClassVar[bool] = False
 
     def __init__(
         self,
@@ -334,7 +334,7 @@ class Informer(Generic[T]):
                 if kind != "BOOKMARK":
                     self._apply_event(obj, is_deleted=kind == "DELETED")
         self.heard_at = time.monotonic()
-        if self.path.startswith(f"/apis/{GROUP}/"):
+        if self.needs_final_bookmark:
             can_resume = has_final_bookmark and self.heard_at <= planned_end + MAX_BOOKMARK_AGE_SECONDS
         else:
             can_resume = self.heard_at >= earliest_end
@@ -357,3 +357,13 @@ class Informer(Generic[T]):
             self.synced.set()
         self.tried.set()
         self._updated()
+
+
+class RestoreSafeInformer(Informer[T]):
+    """An informer that only resumes a watch from a timely final bookmark. Use it for quotaapi's own API group.
+
+    quotaapi's servers only send that bookmark once etcd has confirmed that it wasn't restored (decision 111).
+    kube-apiserver makes no such check, and may send no bookmark at all.
+    """
+
+    needs_final_bookmark = True

@@ -13,7 +13,7 @@ from apis.meta import metrics
 from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.informer import Informer
+from quotaapi.kube.informer import RestoreSafeInformer
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.api_resources import METERS
 from quotaapi.meter.cluster.context import MeterContext, reduced_meter
@@ -90,7 +90,7 @@ class MeterService:
             limits_changed=self._limits_changed,
             shoot_changed=self._outdated.set,
         )
-        self._meters = Informer(
+        self._meters = RestoreSafeInformer(
             server,
             METERS.path(),
             reduced_meter,

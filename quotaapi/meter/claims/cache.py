@@ -27,7 +27,7 @@ from typing import Final
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.informer import PAUSE_SECONDS, Informer
+from quotaapi.kube.informer import PAUSE_SECONDS, RestoreSafeInformer
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims.claim_format import Claim, parse_claim
 from quotaapi.meter.claims.client import ClaimStore
@@ -54,7 +54,7 @@ class ClaimCache:
         changed: Callable[[Key, Claim | None], None],
         verified: Callable[[], None],
     ) -> None:
-        self.informer = Informer(
+        self.informer = RestoreSafeInformer(
             server,
             store.collection,
             parse_claim,

@@ -14,7 +14,7 @@ from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.events import EventRecorder
-from quotaapi.kube.informer import Informer
+from quotaapi.kube.informer import Informer, RestoreSafeInformer
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.kube.listing import list_all
 from quotaapi.meter.api_resources import APPLIED_QUOTAS, CLAIMS, METERS, QUOTAS
@@ -112,7 +112,7 @@ class MeterContext:
         # A Shoot's meter may only have access to the Shoot's namespace, while the quotas are stored
         # elsewhere.
         self._quota_path = (APPLIED_QUOTAS if settings.shoot else QUOTAS).path(namespace)
-        self._quotas = Informer(
+        self._quotas = RestoreSafeInformer(
             server,
             self._quota_path,
             parse_quota,
@@ -124,7 +124,7 @@ class MeterContext:
             relist_seconds=_POLL_SECONDS if settings.shoot else 0,
         )
         self.namespaces = Namespaces(cluster, server, settings, relabelled)
-        self._shoots = Informer(
+        self._shoots = RestoreSafeInformer(
             server,
             _SHOOTS.path(namespace),
             identity_and_spec,

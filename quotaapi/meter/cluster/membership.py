@@ -17,7 +17,7 @@ from apis.garden.v1beta1.wire.meter import RawMeter, RawMeterEntry
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.informer import Informer, without_managed_fields
+from quotaapi.kube.informer import RestoreSafeInformer, without_managed_fields
 from quotaapi.meter.api_resources import CLUSTERS
 from quotaapi.meter.settings import MeterSettings
 
@@ -36,7 +36,7 @@ class Membership:
         self._changed = changed
         self._logged = ""
         self.path = f"{CLUSTERS.path()}/{settings.cluster}"
-        self.informer = Informer(
+        self.informer = RestoreSafeInformer(
             server,
             CLUSTERS.path(),
             without_managed_fields,

@@ -9,7 +9,7 @@ import pytest
 
 from apis.meta.values import Object
 from quotaapi.kube.errors import KubeUnavailable
-from quotaapi.kube.informer import MAX_ABANDONED_LISTS, Informer
+from quotaapi.kube.informer import MAX_ABANDONED_LISTS, Informer, RestoreSafeInformer
 from quotaapi.kube.keys import Key
 from quotaapi.kube.kube_api import KubeResponse
 from tests.helpers.background import run_during_test
@@ -65,24 +65,27 @@ async def test_after_an_expired_watch_the_values_are_stale_until_the_next_list()
     assert (while_pausing, informer.is_watching) == ([False], True)
 
 
-METERS = "/apis/garden.sapcloud.io/v1beta1/meters"
-
-
 @pytest.mark.parametrize(
-    ("path", "last_event", "arrives_at", "ends_at", "is_resumed"),
+    ("informer", "last_event", "arrives_at", "ends_at", "is_resumed"),
     [
-        pytest.param(METERS, "BOOKMARK", 45, 45, True, id="a final bookmark"),
-        pytest.param(METERS, "BOOKMARK", 48, 48, True, id="a slow check"),
-        pytest.param(METERS, "ADDED", 45, 45, False, id="no bookmark"),
-        pytest.param(METERS, "BOOKMARK", 30, 45, False, id="a periodic bookmark"),
-        pytest.param(METERS, "BOOKMARK", 30, 30, False, id="a server that stops"),
-        pytest.param(METERS, "BOOKMARK", 60, 60, False, id="frozen before the bookmark"),
-        pytest.param(METERS, "BOOKMARK", 45, 60, False, id="frozen after the bookmark"),
-        pytest.param("/api/v1/pods", "ADDED", 30, 45, True, id="Kubernetes needs no bookmark"),
+        pytest.param(RestoreSafeInformer, "BOOKMARK", 45, 45, True, id="a final bookmark"),
+        pytest.param(RestoreSafeInformer, "BOOKMARK", 48, 48, True, id="a slow check"),
+        pytest.param(RestoreSafeInformer, "ADDED", 45, 45, False, id="no bookmark"),
+        pytest.param(RestoreSafeInformer, "BOOKMARK", 30, 45, False, id="a periodic bookmark"),
+        pytest.param(RestoreSafeInformer, "BOOKMARK", 30, 30, False, id="a server that stops"),
+        pytest.param(RestoreSafeInformer, "BOOKMARK", 60, 60, False, id="frozen before the bookmark"),
+        pytest.param(RestoreSafeInformer, "BOOKMARK", 45, 60, False, id="frozen after the bookmark"),
+        pytest.param(Informer, "ADDED", 30, 45, True, id="Kubernetes needs no bookmark"),
     ],
 )
 async def test_our_watches_are_only_resumed_from_a_timely_final_bookmark(
-    monkeypatch: pytest.MonkeyPatch, *, path: str, last_event: str, arrives_at: int, ends_at: int, is_resumed: bool
+    monkeypatch: pytest.MonkeyPatch,
+    *,
+    informer: type[Informer[bool]],
+    last_event: str,
+    arrives_at: int,
+    ends_at: int,
+    is_resumed: bool,
 ) -> None:
     monotonic = Mock(return_value=0)
     monkeypatch.setattr("quotaapi.kube.informer.time", Mock(monotonic=monotonic))
@@ -95,7 +98,7 @@ async def test_our_watches_are_only_resumed_from_a_timely_final_bookmark(
         monotonic.return_value = ends_at
 
     client = Mock(request=Mock(wraps=Restored().request), watch=Mock(wraps=watch))
-    run_during_test(Informer(client, path, bool).run())
+    run_during_test(informer(client, "/things", bool).run())
 
     await until(lambda: client.watch.call_count == 2)
     assert client.request.call_count == (1 if is_resumed else 2)
