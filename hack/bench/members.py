@@ -67,7 +67,8 @@ class Members:
     async def join(self, cluster: str, tasks: asyncio.TaskGroup) -> list[asyncio.Task[None]]:
         """Lists what a meter lists when it starts, and returns the tasks that continue until they are cancelled."""
         only_specs = {"specChangesOnly": "true"}
-        claims = [self._claim_informer(cluster, meter, self._count_list) for meter in METERS]
+        batcher = Batcher(self._client, CLAIMS.path())
+        claims = [self._claim_informer(cluster, meter, batcher, self._count_list) for meter in METERS]
         self._claims += claims
         informers: list[Informer[Any]] = [
             RestoreSafeInformer(self._client, f"{API}/meters", reduced_meter, watch_query=only_specs),
@@ -77,7 +78,7 @@ class Members:
             ),
             *claims,
         ]
-        started = [tasks.create_task(self._report(cluster)), tasks.create_task(self._beat(cluster))]
+        started = [tasks.create_task(work) for work in (self._report(cluster), self._beat(cluster), batcher.run())]
         started += (tasks.create_task(informer.run()) for informer in informers)
         for informer in informers:
             await _until_listed(informer)
@@ -85,7 +86,7 @@ class Members:
 
     async def list_claims(self, cluster: str) -> None:
         """Lists the claims of a cluster's pods, as its meter does after a restart."""
-        informer = self._claim_informer(cluster, "pods", lambda: None)
+        informer = self._claim_informer(cluster, "pods", Batcher(self._client, CLAIMS.path()), lambda: None)
         async with asyncio.TaskGroup() as tasks:
             running = tasks.create_task(informer.run())
             await _until_listed(informer)
@@ -102,11 +103,18 @@ class Members:
             self.retries[response.status] += 1
             await asyncio.sleep(1)
 
-    def _claim_informer(self, cluster: str, meter: str, listed: Callable[[], None]) -> Informer[Claim]:
+    def _claim_informer(
+        self, cluster: str, meter: str, batcher: Batcher, listed: Callable[[], None]
+    ) -> Informer[Claim]:
         plural, _, group = meter.partition(".")
-        batcher = Batcher(self._client, CLAIMS.path())
         store = ClaimStore(batcher, MeterSettings(cluster), ApiResource(group, "v1", plural), None, is_member=True)
-        return ClaimCache(self._client, store, lambda _key, _before: None, listed).informer
+
+        def verified() -> None:
+            if informer.is_watching:
+                listed()
+
+        informer: Informer[Claim] = ClaimCache(self._client, store, lambda _key, _before: None, verified).informer
+        return informer
 
     def _count_list(self) -> None:
         self._lists += 1
