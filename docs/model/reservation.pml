@@ -1,7 +1,7 @@
 /* The meter's reservation: a claim in the server's etcd covers an object in the etcd of another cluster.
  *
  *   Request     one create or update of the object, and its call of the webhook: `admit` in quotaapi/meter/claims/rule.py
- *   Controller  the replicas of the meter's controller: `settle`, `end` and `Reservations` in the same module
+ *   Controller  the replicas of the meter's controller: `desired_state`, `end` and `Reservations` in the same module
  *   World       deletions and pods that finish, which pass no webhook; the watch; expiring reservations; a rival for the
  *               remaining quota; and with RESTORE, one restore of either etcd
  *

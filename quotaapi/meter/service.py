@@ -231,7 +231,7 @@ class MeterService:
         outdated = [
             name
             for name, running in self._inventories.items()
-            if name not in meters or not running.can_follow(meters[name])
+            if name not in meters or not running.can_update(meters[name])
         ]
         for name in outdated:
             self._inventories.pop(name).retire()
@@ -246,7 +246,7 @@ class MeterService:
         name = meter["metadata"]["name"]
         pods = self._inventories.get(PODS) if name == RESOURCE_CLAIMS else None
         if inventory := self._inventories.get(name):
-            if not inventory.follow(meter, pods):
+            if not inventory.update(meter, pods):
                 return False
             self._running[name][0].reporter.start_over()
         else:

@@ -160,7 +160,7 @@ class World:
             running = self.running
             yield
             reservations.answered(sent, self.now + offset)
-            after = rule.settle(claim, version, price, running, stored | reservations.passed)
+            after = rule.desired_state(claim, version, price, running, stored | reservations.passed)
             if after is not claim and claim_version == self.claim_version:
                 since = self.has_run
                 claim_version = self.store(in_spec(after, claim))
@@ -213,17 +213,17 @@ def test_admitting_lowers_nothing_and_starts_a_reservation(state, write, within_
 
 @given(states, st.none() | versions, amounts, amounts, st.sets(st.sampled_from("0123456789")))
 def test_settling_never_asks_for_more_and_is_final(state, found, price, running, over) -> None:
-    after = rule.settle(state, found, price, running, over)
+    after = rule.desired_state(state, found, price, running, over)
 
     assert not rule.excess(after.asked, state.asked)
     assert not rule.excess(price, after.charged)
     assert after.running == running
-    assert rule.settle(after, found, price, running, over) is after
+    assert rule.desired_state(after, found, price, running, over) is after
 
 
 @given(states, versions, amounts, amounts)
 def test_the_increases_cover_the_object_and_lower_no_charge(state, found, price, running) -> None:
-    after = rule.increases(state, rule.settle(state, found, price, running, ()))
+    after = rule.increases(state, rule.desired_state(state, found, price, running, ()))
 
     assert not rule.excess(rule.maximum(price, state.charged), after.charged)
     assert not rule.excess(running, after.running)
@@ -233,7 +233,7 @@ def test_the_increases_cover_the_object_and_lower_no_charge(state, found, price,
 def test_pending_requests_take_no_space_among_the_observed_metrics() -> None:
     claim = rule.admit(NOTHING, AdmittedRequest("1", Version("v", ""), {"invented": Nanos(1)}))
 
-    after = rule.settle(claim, Version("u", "7"), {"a": Nanos(2)}, {}, ())
+    after = rule.desired_state(claim, Version("u", "7"), {"a": Nanos(2)}, {}, ())
 
     assert (after.observed, after.charged) == ({"a": 2}, {"a": 2, "invented": 1})
 
@@ -242,14 +242,14 @@ def test_pending_requests_take_no_space_among_the_observed_metrics() -> None:
 def test_a_create_that_succeeds_needs_no_second_write(price) -> None:
     claim = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), price))
 
-    assert rule.settle(claim, Version("u", "7"), price, {}, {"1"}) is claim
+    assert rule.desired_state(claim, Version("u", "7"), price, {}, {"1"}) is claim
 
 
 @given(amounts)
 def test_a_start_changes_only_the_status(price) -> None:
     claim = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), price))
 
-    after = rule.settle(claim, Version("u", "8"), price, price, {"1"})
+    after = rule.desired_state(claim, Version("u", "8"), price, price, {"1"})
 
     assert after == replace(claim, running=price)
 
@@ -257,7 +257,7 @@ def test_a_start_changes_only_the_status(price) -> None:
 def test_an_end_needs_no_read_unless_the_name_was_used_again() -> None:
     first = rule.admit(NOTHING, AdmittedRequest("1", Version("u", ""), {"a": Nanos(2)}))
     both = rule.admit(first, AdmittedRequest("2", Version("v", ""), {"a": Nanos(1)}))
-    second = rule.settle(both, Version("v", "9"), {"a": Nanos(1)}, {}, {"1"})
+    second = rule.desired_state(both, Version("v", "9"), {"a": Nanos(1)}, {}, {"1"})
     stale_update = rule.admit(second, AdmittedRequest("3", Version("u", "7"), {"a": Nanos(3)}))
 
     assert rule.end(first, "u") == NOTHING
@@ -270,7 +270,7 @@ def test_a_lagging_watch_does_not_restart_what_was_seen_to_stop() -> None:
 
     started = rule.start(created, "u", price, price)
     assert started == replace(created, running=price)
-    stopped = rule.settle(started, Version("u", "9"), price, {}, {"1"})
+    stopped = rule.desired_state(started, Version("u", "9"), price, {}, {"1"})
 
     assert rule.start(stopped, "u", price, price) is None
 
@@ -296,7 +296,7 @@ def test_endless_retries_of_a_small_request_do_not_keep_an_earlier_large_one() -
         claim = rule.admit(claim, AdmittedRequest(str(second), Version(str(second), ""), {"a": Nanos(size)}))
         reservations.follow((write.id for write in claim.requests), second)
         reservations.answered(second, second)
-        claim = rule.settle(claim, None, {}, {}, reservations.passed)
+        claim = rule.desired_state(claim, None, {}, {}, reservations.passed)
 
     assert claim.charged == {"a": 1}
 

@@ -13,7 +13,7 @@ amount changes, and admits the request only after the server has stored that rec
 make the object cost more needs no record. It can only replace the version that it was compared with, and the
 claim already covers that version.
 
-**Only the controller decreases a claim's amounts** (`settle`). It reads the claim, *then* reads the object
+**Only the controller decreases a claim's amounts** (`desired_state`). It reads the claim, *then* reads the object
 from the cluster, and writes the claim with compare-and-swap. If a request was admitted before the controller
 read the claim, the claim records it. If it is admitted later, the compare-and-swap fails. So a replica whose
 watch is lagging can't release quota by mistake, and replicas need no leader.
@@ -236,7 +236,9 @@ def pending(state: ClaimState, found: Version | None, over: Collection[str]) -> 
     return tuple(request for request in state.requests if request.id not in over and not request.is_ended_by(found))
 
 
-def settle(state: ClaimState, found: Version | None, price: Usage, running: Usage, over: Collection[str]) -> ClaimState:
+def desired_state(
+    state: ClaimState, found: Version | None, price: Usage, running: Usage, over: Collection[str]
+) -> ClaimState:
     """Returns the state that a claim should have, given its object and the requests that are still pending.
 
     `price` is the amount that the object counts against limits, and `running` is the amount that it counts

@@ -25,7 +25,7 @@ from quotaapi.meter.inventory.cache import Inventory
 SHORTEST_SECONDS: Final = 0.25
 LONGEST_SECONDS: Final = 1.5
 
-_SETTLE_SECONDS: Final = 0.05
+_MIN_DELAY_SECONDS: Final = 0.05
 """The minimum time that a key waits.
 
 An object and its claim arrive through two separate watches, which have usually both caught up by then.
@@ -50,10 +50,10 @@ class Tick:
     async def run(self) -> NoReturn:
         while True:
             seconds = random.uniform(SHORTEST_SECONDS, LONGEST_SECONDS)  # noqa: S311 -- not a secret
-            await asyncio.sleep(seconds - _SETTLE_SECONDS)
+            await asyncio.sleep(seconds - _MIN_DELAY_SECONDS)
             due = self._urgent
             self._urgent = set()
-            await asyncio.sleep(_SETTLE_SECONDS)
+            await asyncio.sleep(_MIN_DELAY_SECONDS)
             for key in due:
                 self._loop.add(key, bulk=key not in self._inventory.changes.urgent)
             if self._inventory.claims.informer.is_watching and not self._inventory.has_old_prices:

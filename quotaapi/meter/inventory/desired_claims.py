@@ -104,7 +104,7 @@ class Charges:
                 found = found.covered()
         return self._node_prices.priced(found, claim)
 
-    def settle(
+    def desired_state(
         self,
         claim: Claim | None,
         found: PricedObject | None,
@@ -122,11 +122,11 @@ class Charges:
         state = claim.state if claim else rule.NOTHING
         version = found.version if found else None
         if found is None or not is_selected:
-            return rule.settle(state, version, {}, {}, over)
+            return rule.desired_state(state, version, {}, {}, over)
         priced = self._priced(found, claim)
         cost = self._cost(priced, claim, limited)
         running = self._running(priced, claim, limited)
-        return self._explained(rule.settle(state, version, cost, running, over), priced, claim)
+        return self._explained(rule.desired_state(state, version, cost, running, over), priced, claim)
 
     def start(self, claim: Claim, found: PricedObject, uid: str, limited: Container[str]) -> rule.ClaimState | None:
         """Returns a claim's new state after its object was seen running. `uid` is the uid of that object.

@@ -1,6 +1,6 @@
 """Finds the hub's namespaces in which a Meter's claims are not following their objects.
 
-It doesn't look for failures, but for changes that the controller hasn't confirmed. So it makes no difference whether
+It doesn't look for failures, but for claims that are still out of sync. So it makes no difference whether
 a write fails, is refused, hangs or waits in a queue. `admission.enforcement.heartbeats` turns long delays into gaps.
 """
 
@@ -46,7 +46,7 @@ def _oldest_changes(inventory: Inventory, refused: Container[Key], instant: floa
     cutoff = max(instant - _ORDINARY_SECONDS, inventory.first_listed_at)
     starts: dict[str, float] = {}
     seen: set[str] = set()
-    for key, start in inventory.changes.unconfirmed.items():  # The oldest come first.
+    for key, start in inventory.changes.out_of_sync.items():  # The oldest come first.
         if start > cutoff and key not in refused:
             continue
         for claim in inventory.claims.of(key):

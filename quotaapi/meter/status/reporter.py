@@ -237,7 +237,7 @@ class Reporter:
 
     def _has_uncharged(self) -> bool:
         if self._uncharged is None:
-            self._uncharged = list(self._inventory.changes.unsettled())
+            self._uncharged = list(self._inventory.changes.dirty())
         is_overdue = time.monotonic() >= self._started_at + OVERDUE_SECONDS
         quotas = self._inventory.context.quotas.values()
         ignored = {COST} if is_overdue and not any(quota.limits_cost for quota in quotas) else set()
@@ -275,7 +275,7 @@ class Reporter:
     def _uncharged_metrics(self, key: Key) -> set[str]:
         if key in self._refused or key in self._inventory.backlog:
             return set()  # Its namespace is reported as uncounted instead.
-        if key not in self._inventory.changes.unsettled_in(key.namespace):
+        if key not in self._inventory.changes.dirty_in(key.namespace):
             return set()
         claim = self._inventory.claims.values.get(key)
         charged = claim.state.charged if claim else {}

@@ -89,7 +89,7 @@ class Scene:
         running = self.start(self.controller.run())
         await self.metered.create_pod("web-0", self.team)
         await until(lambda: self.key in self.inventory.claims.values)
-        await until(lambda: self.key not in self.inventory.changes.unsettled())
+        await until(lambda: self.key not in self.inventory.changes.dirty())
         await stop(running)
         self.controller = ClaimController(self.inventory)
 
@@ -310,7 +310,7 @@ async def test_a_pod_keeps_its_gpus_until_the_schedulers_claim_has_taken_them_ov
     await until(lambda: key in devices.claims.values and key in devices.objects.values)
     running = scene.start(ClaimController(devices).run())
     devices.changes.add(key)
-    await until(lambda: key not in devices.changes.unsettled())
+    await until(lambda: key not in devices.changes.dirty())
     await stop(running)
     assert gpu not in devices.claims.values[key].state.charged
 
@@ -368,7 +368,7 @@ async def test_a_refused_claim_is_no_longer_reported_once_its_pod_is_gone(
     await until(lambda: scene.key in scene.controller.refused)
 
     await scene.delete_the_pod()
-    await until(lambda: scene.key not in scene.inventory.changes.unsettled())
+    await until(lambda: scene.key not in scene.inventory.changes.dirty())
 
     assert scene.controller.refused == {}
 

@@ -86,7 +86,7 @@ class Installation:
     async def until_used(self, team: str, used: dict[str, str]) -> None:
         """Waits until a team's quota has this usage, and the meter has nothing left to do."""
         await self.metered.until_used(team, used)
-        await until(lambda: not any(self.meter.inventories[self.resource].changes.unsettled()))
+        await until(lambda: not any(self.meter.inventories[self.resource].changes.dirty()))
 
     async def review(self, team: str) -> int:
         """Asks the webhook about a new object of size 1, and returns the status code."""

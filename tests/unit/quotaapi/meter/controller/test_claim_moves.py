@@ -28,7 +28,7 @@ def test_a_merge_loses_no_charge_reservation_or_object_and_asks_for_nothing(new,
     assert state.charged == rule.maximum(new.charged, old.charged)
     assert state.running == (new.running or old.running)
     assert len(state.requests) <= rule.MAX_REQUESTS
-    reserved = rule.settle(state, None, {}, {}, ()).charged
+    reserved = rule.desired_state(state, None, {}, {}, ()).charged
     assert not any(rule.excess(request.amounts, reserved) for request in (*new.requests, *old.requests))
     if len(new.uids | old.uids) > 1:
         assert all(rule.end(state, uid) is None for uid in "abc")

@@ -24,7 +24,7 @@ def inventory(monkeypatch) -> Mock:
 
 
 def test_a_recent_change_is_only_a_delay_if_it_was_refused_or_found_at_the_start(inventory) -> None:
-    inventory.changes.unconfirmed = {POD: NOW - 1}
+    inventory.changes.out_of_sync = {POD: NOW - 1}
     assert find_delays(inventory, ()) == {}
     assert find_delays(inventory, {POD}) == {"hub-shop": 1}
     inventory.first_listed_at = NOW - 1
@@ -32,7 +32,7 @@ def test_a_recent_change_is_only_a_delay_if_it_was_refused_or_found_at_the_start
 
 
 def test_a_claim_that_cannot_move_delays_both_namespaces(inventory) -> None:
-    inventory.changes.unconfirmed = {POD: NOW - 30}
+    inventory.changes.out_of_sync = {POD: NOW - 30}
     inventory.claims.of = lambda _key: [Mock(namespace="previous")]
 
     assert find_delays(inventory, ()) == {"hub-shop": 30, "previous": 30}
@@ -45,6 +45,6 @@ def test_a_dead_watch_delays_the_metered_namespaces_since_its_last_sign_of_life(
 
 
 def test_too_many_namespaces_stand_for_all(inventory) -> None:
-    inventory.changes.unconfirmed = {Key(str(number), "web"): NOW - 30 for number in range(MAX_DELAYED + 1)}
+    inventory.changes.out_of_sync = {Key(str(number), "web"): NOW - 30 for number in range(MAX_DELAYED + 1)}
 
     assert find_delays(inventory, ()) == {ALL_NAMESPACES: 30}

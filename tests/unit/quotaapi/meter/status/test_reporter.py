@@ -29,7 +29,7 @@ def an_inventory(action: str, backlog: list[Key]) -> Mock:
     inventory.changes.urgent = set()
     inventory.changes.newly_limited = {}
     inventory.meter = {"metadata": {"generation": 1, "uid": "1"}, "spec": {"action": action}}
-    inventory.changes.unsettled.return_value = backlog
+    inventory.changes.dirty.return_value = backlog
     inventory.claims.values = {}
     inventory.context.quotas = {}
     inventory.context.membership.entry.return_value = {"name": "pods"}
