@@ -113,17 +113,17 @@ class MeterService:
         return [
             MeteredResource(
                 name,
-                inventory.meter["metadata"]["generation"],
+                inventory.config.meter["metadata"]["generation"],
                 *inventory.resource,
                 ("resize",) if name == PODS else ("scale",),
                 # Cluster-scoped objects are only charged in a Shoot. A namespace selector can't exclude them.
                 "*" if shoot else "Namespaced",
-                inventory.action,
-                inventory.fails_closed,
+                inventory.config.action,
+                inventory.config.enforcement.fails_closed,
                 open_namespaces(name, is_shoot=bool(shoot)),
                 # Ignore the selector in a Shoot, because the tenant controls the labels of its namespaces.
-                {} if shoot else inventory.meter["spec"]["namespaceSelector"],
-                update_condition(name, inventory.meter["spec"]),
+                {} if shoot else inventory.config.meter["spec"]["namespaceSelector"],
+                update_condition(name, inventory.config.meter["spec"]),
             )
             for name, inventory in self._inventories.items()
             if shoot or name != NODES
@@ -138,7 +138,7 @@ class MeterService:
         """
         is_emergency = self._context.is_emergency
         inventories = self._inventories.values()
-        return self.synced and all(found.is_emergency == is_emergency for found in inventories)
+        return self.synced and all(found.config.enforcement.is_emergency == is_emergency for found in inventories)
 
     def is_warming_up(self) -> bool:
         """Reports whether this replica has just started, and should leave the reviews to the others for now.
@@ -256,7 +256,7 @@ class MeterService:
             runner = MeterRunner(inventory, self.status, self._heartbeats.heard)
             self._running[name] = runner, tasks.create_task(runner.run())
         if not inventory.membership_fault:
-            _log.info("metering %s with the action %s", name, inventory.action)
+            _log.info("metering %s with the action %s", name, inventory.config.action)
         return True
 
     def _relabelled(self, namespace: str) -> None:

@@ -85,7 +85,7 @@ async def price_new_devices(server: KubeClient, service: MeterService) -> bool:
             used.update(found.price.dynamic)
             used.update(metric for metric in found.price.usage if counts_as(metric, "gpu"))
     for name, inventory in list(service.inventories.items()):
-        prices = list_at(inventory.meter, "spec", "prices")
+        prices = list_at(inventory.config.meter, "spec", "prices")
         # A GPU slice is charged its share of the GPU's price, unless it is given a price of its own.
         seen = {metric for metric in used if meter_for(metric) == name and not DEFAULT_WEIGHTS.weight(metric)}
         seen.difference_update(price["metric"] for price in prices)

@@ -40,7 +40,7 @@ def merged(new: rule.ClaimState, old: rule.ClaimState) -> rule.ClaimState:
 async def move(inventory: Inventory, key: Key) -> None:
     """Moves an object's misplaced claims. Raises Outdated, ClaimRefused and KubeError."""
     namespaces = inventory.context.namespaces
-    store = inventory.store
+    store = inventory.config.store
     target = await namespaces.read_charged_to(key.namespace)
     if target != namespaces.charged_to(key.namespace):
         raise Outdated

@@ -225,7 +225,7 @@ class Evictor:
         return jobs
 
     async def _show(self, pods: Inventory, pod: Key, eviction: ShownEviction | None, spared_uid: str) -> None:
-        await pods.store.show_eviction(pod, pods.charged_in(pod), eviction)
+        await pods.config.store.show_eviction(pod, pods.charged_in(pod), eviction)
         if spared_uid:
             message = "This pod is no longer due to be evicted because of a spent budget"
             self._offer_event(pod, spared_uid, pod_api.CANCELLED, message)

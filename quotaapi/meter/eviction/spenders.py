@@ -11,6 +11,7 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.eviction.notices import Target
 from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.config import MeterConfig
 from quotaapi.meter.inventory.evaluator import PricedObject
 
 
@@ -30,7 +31,7 @@ class Spenders:
     """
 
     def __init__(self, inventories: Mapping[str, Inventory]) -> None:
-        denying = {name: found for name, found in inventories.items() if found.action == DENY}
+        denying = {name: found for name, found in inventories.items() if found.config.action == DENY}
         self._pods = denying.get(PODS)
         self._devices = denying.get(RESOURCE_CLAIMS)
         self._reserved: defaultdict[str, list[Key]] = defaultdict(list)
@@ -80,7 +81,7 @@ class _Reading(NamedTuple):
 def _cached_spending(inventory: Inventory | None, key: Key) -> Usage:
     if inventory is None or not inventory.is_selected(key):
         return {}
-    return _spending(inventory, key, inventory.objects.values[key])
+    return _spending(inventory, inventory.config, key, inventory.objects.values[key])
 
 
 async def _read_spending(inventory: Inventory | None, key: Key) -> _Reading | None:
@@ -92,21 +93,23 @@ async def _read_spending(inventory: Inventory | None, key: Key) -> _Reading | No
     if inventory is None:
         return None
     context = inventory.context
-    if await context.read_meter(inventory.name) != inventory.meter:
+    meter = await context.read_meter(inventory.name)
+    config = inventory.config
+    if meter != config.meter:
         return None
     labels = await context.namespaces.read_labels(key.namespace)
-    if not inventory.scope.selects(key.namespace, labels, has_claim=False):
+    if not config.scope.selects(key.namespace, labels, has_claim=False):
         return None
     if context.namespaces.charged_to(key.namespace, labels) != context.namespaces.charged_to(key.namespace):
         return None
     obj, now_seconds = await read(context.cluster, inventory.resource, key)
     if obj is None:
         return None
-    priced = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=False)
-    spending = _spending(inventory, key, priced)
+    priced = await config.evaluator.confirmed(obj, now_seconds, trust_cache=False)
+    spending = _spending(inventory, config, key, priced)
     return _Reading(obj, priced, spending) if spending else None
 
 
-def _spending(inventory: Inventory, key: Key, priced: PricedObject) -> Usage:
+def _spending(inventory: Inventory, config: MeterConfig, key: Key, priced: PricedObject) -> Usage:
     claim = inventory.claims.values.get(key)
-    return inventory.charges.running(priced, claim, inventory.context.limited)
+    return config.charges.running(priced, claim, inventory.context.limited)

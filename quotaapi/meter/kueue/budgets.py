@@ -49,7 +49,7 @@ class Budgets(NamedTuple):
 def denying_inventory(service: MeterService, meter: str, namespace: str) -> Inventory | None:
     """Returns a Meter's inventory if that Meter refuses objects in the namespace."""
     inventory = service.inventories.get(meter)
-    if inventory is None or inventory.action != DENY:
+    if inventory is None or inventory.config.action != DENY:
         return None
     return inventory if inventory.is_selected(Key(namespace, "")) else None
 

@@ -159,7 +159,7 @@ class WorkloadController:
         if not budgets.spent or not (workload.is_active or workload.is_labelled):
             return ""
         key = workload.key
-        meters = [inventory.meter["metadata"] for inventory in self._service.inventories.values()]
+        meters = [inventory.config.meter["metadata"] for inventory in self._service.inventories.values()]
         # Predict again at admission, because a ResourceClaimTemplate may have been created after the job.
         state = (workload.uid, workload.generation, workload.is_reserved)
         basis = (state, meters, self._service.context.limited)

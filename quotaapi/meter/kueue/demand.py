@@ -24,6 +24,7 @@ from quotaapi.kube.listing import list_all
 from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.config import MeterConfig
 from quotaapi.meter.kueue.budgets import denying_inventory
 from quotaapi.meter.service import MeterService
 
@@ -39,6 +40,7 @@ async def metrics_of(service: MeterService, workload: Object) -> frozenset[str]:
     templates = [dict_at(pod_set, "template") for pod_set in pod_sets if pod_set.get("count", 1)]
     metrics: set[str] = set()
     if pods := denying_inventory(service, PODS, key.namespace):
+        config = pods.config
         path = _LIMIT_RANGES.path(key.namespace)
         ranges, _ = await list_all(service.context.cluster, path, {}, lambda obj: obj)
         for template in templates:
@@ -46,7 +48,7 @@ async def metrics_of(service: MeterService, workload: Object) -> frozenset[str]:
                 spec = _pod_spec(dict_at(template, "spec"), ranges)
             except ValueError:
                 continue
-            metrics |= await _priced(pods, key, {**template, "spec": spec})
+            metrics |= await _priced(pods, config, key, {**template, "spec": spec})
             metrics |= pods.shared_device_metrics(key.namespace, template) & service.context.limited
     if devices := denying_inventory(service, RESOURCE_CLAIMS, key.namespace):
         metrics |= await _device_metrics(devices, key.namespace, templates)
@@ -70,18 +72,19 @@ async def _device_metrics(devices: Inventory, namespace: str, templates: Sequenc
         for template in templates
         for claim in list_at(template, "spec", "resourceClaims")
     }
+    config = devices.config
     resource = devices.resource._replace(plural="resourceclaimtemplates")
     metrics: set[str] = set()
     for name in sorted(filterfalse(dns1123_subdomain, names))[:_MAX_CLAIM_TEMPLATES]:
         key = Key(namespace, name)
         with suppress(NotFound):
             if found := (await read(devices.context.cluster, resource, key)).obj:
-                metrics |= await _priced(devices, key, found["spec"])
+                metrics |= await _priced(devices, config, key, found["spec"])
     return metrics
 
 
-async def _priced(inventory: Inventory, key: Key, template: Object) -> set[str]:
+async def _priced(inventory: Inventory, config: MeterConfig, key: Key, template: Object) -> set[str]:
     obj = template | {"metadata": {**dict_at(template, "metadata"), **key._asdict()}}
     now_seconds = inventory.context.settings.unix_time()
-    priced = await inventory.evaluator.confirmed(obj, now_seconds, trust_cache=True)
+    priced = await config.evaluator.confirmed(obj, now_seconds, trust_cache=True)
     return set(priced.price.counted(inventory.context.limited))

@@ -116,8 +116,8 @@ class ClusterStatus:
             if self.namespaces is not None and self.namespaces != status.get("namespaces", []):
                 status["namespaces"] = self.namespaces
         pods = self._inventories.get(PODS)
-        if pods and not pods.nodes.informer.fault and (is_due or "allocatable" not in status):
-            status["allocatable"] = pods.nodes.allocatable()
+        if pods and not pods.config.nodes.informer.fault and (is_due or "allocatable" not in status):
+            status["allocatable"] = pods.config.nodes.allocatable()
         elif is_due:
             status.pop("allocatable", None)
         status["meters"] = within_size_limit([entries[name] for name in sorted(entries)])

@@ -54,7 +54,7 @@ class NamespaceCheck:
     async def _reconcile(self, _cluster: str) -> Again:
         namespaces = self._context.namespaces
         inventories = [inventory for name, inventory in self._inventories.items() if name != NODES]
-        scopes = [inventory.scope for inventory in inventories]
+        scopes = [inventory.config.scope for inventory in inventories]
         restriction = restriction_of(self._context.membership.obj, lambda _cluster: ())
         known = [dict(informer.values) for informer in namespaces.informers]
         inputs = scopes, restriction, dict(self._context.quotas), known
@@ -82,8 +82,10 @@ class NamespaceCheck:
             for quota in self._missed_quotas(labels, on_hub.labels if on_hub else {NAME_LABEL: name}):
                 yield {**finding(reason), "quotaRef": {"namespace": quota.namespace, "name": quota.name}}
 
-        active = [inventory for inventory in inventories if inventory.scope.selects(name, labels, has_claim=False)]
-        idle = [inventory.scope for inventory in inventories if inventory not in active]
+        active = [
+            inventory for inventory in inventories if inventory.config.scope.selects(name, labels, has_claim=False)
+        ]
+        idle = [inventory.config.scope for inventory in inventories if inventory not in active]
         if on_hub and any(scope.selects(name, on_hub.labels, has_claim=False) for scope in idle):
             yield finding(NamespaceReason.NOT_METERED)
         elif idle and not active and name not in context.settings.excluded_namespaces:
@@ -94,7 +96,7 @@ class NamespaceCheck:
             yield finding(NamespaceReason.TERMINATING if on_hub else NamespaceReason.MISSING)
             return
         policy = labels.get(FAILURE_POLICY_LABEL)
-        needs_label = any(inventory.meter["spec"].get("failurePolicy") != IGNORE for inventory in active)
+        needs_label = any(inventory.config.meter["spec"].get("failurePolicy") != IGNORE for inventory in active)
         if policy == IGNORE:
             yield finding(NamespaceReason.FAILS_OPEN)
         elif needs_label and policy != FAIL and on_hub.labels.get(FAILURE_POLICY_LABEL) == IGNORE:

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from apis.garden.v1beta1.metering.meter_status import MAX_UNCONTROLLED
 from quotaapi.kube.keys import Key
 from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.config import MeterConfig
 
 COUNTED_AT_ONCE: Final = 1000
 """The number of objects to count before yielding to other tasks. Counting them takes a few milliseconds."""
@@ -37,11 +38,12 @@ class ObjectCounter:
 
     async def count(self) -> Census:
         """Returns the current counts. It regularly yields to other tasks, so that it doesn't delay reviews."""
+        config = self._inventory.config
         changed = self._inventory.changed_namespaces
         for namespace in list(changed):
             changed.remove(namespace)
             self._by_namespace.pop(namespace, None)
-            if (census := await self._count_in(namespace)).objects:
+            if (census := await self._count_in(config, namespace)).objects:
                 self._by_namespace[namespace] = census
         count = 0
         unpriced: dict[Key, str] = {}
@@ -50,9 +52,9 @@ class ObjectCounter:
             count += census.objects
             unpriced.update(census.unpriced)
             running.update(census.uncontrolled)
-        return Census(count, unpriced, _uncontrolled(self._inventory, running))
+        return Census(count, unpriced, _uncontrolled(config, running))
 
-    async def _count_in(self, namespace: str) -> Census:
+    async def _count_in(self, config: MeterConfig, namespace: str) -> Census:
         inventory = self._inventory
         objects = {key: inventory.objects.values[key] for key in inventory.keys_by_namespace.get(namespace, ())}
         if not objects or not inventory.is_selected(next(iter(objects))):
@@ -60,7 +62,7 @@ class ObjectCounter:
         unpriced: dict[Key, str] = {}
         running: Counter[str] = Counter()
         for key, found in objects.items():
-            running.update(inventory.pricer.uncontrolled(found.price, inventory.context.limited))
+            running.update(config.pricer.uncontrolled(found.price, inventory.context.limited))
             if isinstance(why := found.amounts(inventory.context.limited), str):
                 unpriced[key] = why
             self._counted += 1
@@ -69,10 +71,10 @@ class ObjectCounter:
         return Census(len(objects), unpriced, running)
 
 
-def _uncontrolled(inventory: Inventory, running: Counter[str]) -> dict[str, int]:
+def _uncontrolled(config: MeterConfig, running: Counter[str]) -> dict[str, int]:
     metrics = list(running)
     # Resources that nodes really offer come first. A kubelet also starts pods that request made-up resources,
     # so a tenant could otherwise push a real resource off the list.
-    offered = inventory.nodes.offered_metrics() if metrics else set()
+    offered = config.nodes.offered_metrics() if metrics else set()
     metrics.sort(key=lambda metric: (metric not in offered, metric))
     return {metric: running[metric] for metric in metrics[:MAX_UNCONTROLLED]}

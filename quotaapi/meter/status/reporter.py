@@ -123,12 +123,12 @@ class Reporter:
 
     def start_over(self) -> None:
         """Forgets that the Meter was in effect. Call it when the inventory has adopted another spec or action."""
-        inventory = self._inventory
+        config = self._inventory.config
         self._started_at = time.monotonic()
         self._last: Readiness | None = None
-        self._generation = inventory.meter["metadata"]["generation"]
-        weakened = _OBSERVING if inventory.action == OBSERVE else _WARNING
-        self._ready = _CHARGED if inventory.action == inventory.meter["spec"]["action"] else weakened
+        self._generation = config.meter["metadata"]["generation"]
+        weakened = _OBSERVING if config.action == OBSERVE else _WARNING
+        self._ready = _CHARGED if config.action == config.meter["spec"]["action"] else weakened
         self._in_force_since = math.inf
         self._webhook_fault = ""
         self._good_until = time.monotonic() + TRUST_READY_SECONDS
@@ -180,7 +180,7 @@ class Reporter:
                 gauge.remove_by_labels({"meter": self._inventory.name})
 
     def _stored(self) -> RawMeterEntry | None:
-        return self._inventory.context.membership.entry(self._inventory.meter)
+        return self._inventory.context.membership.entry(self._inventory.config.meter)
 
     def is_working(self) -> bool:
         """Reports whether heartbeats should name the Meter. The server only accepts that once the entry exists."""
@@ -211,13 +211,13 @@ class Reporter:
 
     def _readiness(self) -> Readiness:
         inventory = self._inventory
-        has_webhook = inventory.action != OBSERVE
+        has_webhook = inventory.config.action != OBSERVE
         if self.skipped:
             return self.skipped
-        if inventory.is_emergency:
+        if inventory.config.enforcement.is_emergency:
             return _EMERGENCY
         if fault := inventory.fault:
-            is_withheld = inventory.objects.forbidden and inventory.pricer.has_expressions
+            is_withheld = inventory.objects.forbidden and inventory.config.pricer.has_expressions
             return Readiness(False, NOT_WATCHING, f"no expression is evaluated: {fault}" if is_withheld else fault)
         if has_webhook and self._in_force_since == math.inf:
             why = self._webhook_fault or "the webhook is being installed"
@@ -253,9 +253,9 @@ class Reporter:
         if overdue:
             why = f"the existing objects in {some_names(sorted(overdue))} are still being counted"
             return Readiness(False, NOT_CHARGED, why)
-        if reads_secrets(self._inventory.name, self._inventory.meter["spec"]):
+        if reads_secrets(self._inventory.name, self._inventory.config.meter["spec"]):
             return self._ready._replace(message=f"{self._ready.message}; {EXPRESSIONS_IGNORED}")
-        if self._inventory.nodes.informer.forbidden:
+        if self._inventory.config.nodes.informer.forbidden:
             return self._ready._replace(message=self._ready.message + _WITHOUT_NODES)
         return self._ready
 
@@ -268,7 +268,7 @@ class Reporter:
     def _overdue_backlog(self) -> Set[str]:
         """Returns the namespaces of an overdue backlog, if listing them keeps the other namespaces' quotas enforced."""
         names = self._inventory.backlog.all_namespaces
-        if self._inventory.action == OBSERVE or self._settings.shoot or len(names) > MAX_UNCOUNTED:
+        if self._inventory.config.action == OBSERVE or self._settings.shoot or len(names) > MAX_UNCOUNTED:
             return frozenset()
         return names if time.monotonic() >= self._backlog_since + OVERDUE_SECONDS else frozenset()
 
@@ -331,7 +331,7 @@ class Reporter:
         _PENDING.labels(name).set(sum(map(self._comparison.is_waiting, self._inventory.changes.urgent)))
         entry: RawMeterEntry = {
             "name": name,
-            "uid": self._inventory.meter["metadata"]["uid"],
+            "uid": self._inventory.config.meter["metadata"]["uid"],
             "observedGeneration": self._generation,
             "conditions": [condition],
             "sendsHeartbeats": True,

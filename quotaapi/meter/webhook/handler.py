@@ -33,6 +33,7 @@ from quotaapi.meter.cluster.hub import explain_outage
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
+from quotaapi.meter.inventory.config import MeterConfig
 from quotaapi.meter.webhook import refusals
 from quotaapi.meter.webhook.failure_policy import OutageDetector, open_namespaces
 from quotaapi.meter.webhook.new_work import with_service
@@ -85,29 +86,31 @@ class Webhook:
         name = meter_name(resource.get("group", ""), resource["resource"])
         namespace = text_at(request, "object", "metadata", "namespace")
         inventory = self._inventories.get(name)
-        if inventory is None or inventory.action == OBSERVE:
+        if inventory is None or inventory.config.action == OBSERVE:
             return await self._respond_for_unknown(name, namespace)
+        config = inventory.config
         with _REVIEW_SECONDS.labels(name).time():
             try:
-                response = _admitted(await self._judge_in_time(inventory, request))
+                response = _admitted(await self._judge_in_time(inventory, config, request))
                 result = "admitted"
             except StatusError as error:
-                response, result = _after_refusal(inventory, error, self._why_open(inventory, namespace))
+                response, result = _after_refusal(config, error, self._why_open(config, namespace))
         _REVIEWS.labels(name, result).inc()
         if result == "refused" and (event := refusals.gate_event(name, request, response)):
             self._context.events.offer(event)
         if result != "error" and wants_quote(request):
-            response.setdefault("warnings", []).extend(await quote_warnings(inventory, request["object"]))
+            response.setdefault("warnings", []).extend(await quote_warnings(inventory, config, request["object"]))
         return response
 
-    def _why_open(self, inventory: Inventory, namespace: str) -> str:
+    def _why_open(self, config: MeterConfig, namespace: str) -> str:
         """Returns the reason why a request is admitted if it can't be checked, or an empty string if it isn't."""
-        if inventory.action == WARN:
-            owner = "Meter" if inventory.meter["spec"]["action"] == WARN else "cluster"
+        if config.action == WARN:
+            owner = "Meter" if config.meter["spec"]["action"] == WARN else "cluster"
             return f"the {owner}'s action is Warn"
-        if not inventory.fails_closed:
+        if not config.enforcement.fails_closed:
             return "the Meter's failurePolicy is Ignore"
-        return "the namespace's failure policy is Ignore" if self._is_open(inventory.name, namespace) else ""
+        name = config.meter["metadata"]["name"]
+        return "the namespace's failure policy is Ignore" if self._is_open(name, namespace) else ""
 
     def _is_open(self, meter: str, namespace: str) -> bool:
         label = open_namespaces(meter, is_shoot=bool(self._context.settings.shoot))
@@ -131,10 +134,10 @@ class Webhook:
             return _admitted([])
         return _refused(refusals.unavailable(f"the Meter {name} has just changed"))
 
-    async def _judge_in_time(self, inventory: Inventory, request: Object) -> Sequence[str]:
+    async def _judge_in_time(self, inventory: Inventory, config: MeterConfig, request: Object) -> Sequence[str]:
         try:
             async with asyncio.timeout(DEADLINE_SECONDS):
-                return await self._judge(inventory, request)
+                return await self._judge(inventory, config, request)
         except TimeoutError:
             self.detector.suspect()
             raise self._outage(f"no response within {DEADLINE_SECONDS:g} s") from None
@@ -145,7 +148,7 @@ class Webhook:
     def _outage(self, cause: Exception | str) -> StatusError:
         return refusals.unavailable(explain_outage(self._context, cause))
 
-    async def _judge(self, inventory: Inventory, request: Object) -> Sequence[str]:
+    async def _judge(self, inventory: Inventory, config: MeterConfig, request: Object) -> Sequence[str]:
         """Decides whether to admit a request.
 
         Returns the warnings if it is admitted, and raises StatusError if not.
@@ -172,25 +175,25 @@ class Webhook:
             new, old = both
 
         user = text_at(request, "userInfo", "username")
-        admitted = await price_request(inventory, new, old, user, shrinks=shrinks)
+        admitted = await price_request(inventory, config, new, old, user, shrinks=shrinks)
         if admitted is None:
             return ()
-        await self._apply_failure_policy(inventory, key, admitted.amounts)
+        await self._apply_failure_policy(inventory, config, key, admitted.amounts)
         admitted = await with_service(admitted, request, inventory, self._inventories.get(PODS))
         is_new = old is None and key not in inventory.claims.values
         if is_new and Comparison(inventory).has_pending_creates(key.namespace, settings.max_pending):
             raise refusals.too_many_pending(inventory, key)
         dry_run = bool(request.get("dryRun"))
         if old or dry_run or not (workload := workload_of(new)):
-            return await self._reserve(inventory, key, admitted, new, began, dry_run=dry_run)
+            return await self._reserve(inventory, config, admitted, new, began, dry_run=dry_run)
         async with self._slow_start(inventory, key, workload, shape_of(new, admitted.amounts)):
-            return await self._reserve(inventory, key, admitted, new, began, dry_run=False)
+            return await self._reserve(inventory, config, admitted, new, began, dry_run=False)
 
-    async def _apply_failure_policy(self, inventory: Inventory, key: Key, amounts: Usage) -> None:
+    async def _apply_failure_policy(self, inventory: Inventory, config: MeterConfig, key: Key, amounts: Usage) -> None:
         """Waits for backlogs if a request fails closed. If it fails open, raises StatusError during an outage."""
         if inventory.membership_fault:
             raise refusals.unavailable(inventory.membership_fault)
-        if not self._why_open(inventory, key.namespace):
+        if not self._why_open(config, key.namespace):
             await self._wait_for_backlogs(inventory, key, amounts)
         elif self.detector.outage:
             raise self._outage(self.detector.outage)
@@ -265,39 +268,40 @@ class Webhook:
     async def _reserve(
         self,
         inventory: Inventory,
-        key: Key,
+        config: MeterConfig,
         admitted: rule.AdmittedRequest,
         new: Object,
         began: float,
         *,
         dry_run: bool,
     ) -> Sequence[str]:
-        own = attribution_of(new, inventory.labels)
+        key = key_of(new)
+        own = attribution_of(new, config.labels)
         attribution = inventory.attribution(own, owning_pod_key(new), inventory.claims.values.get(key))
-        attempt = partial(record_request, inventory, key, attribution=attribution, dry_run=dry_run)
+        attempt = partial(record_request, inventory, config, key, attribution=attribution, dry_run=dry_run)
         # Without the lock, n concurrent requests for the same object would cause n² conflicts.
         async with self._locks.setdefault((inventory.name, key), asyncio.Lock()):
             try:
-                if dry_run or inventory.action == WARN:
+                if dry_run or config.action == WARN:
                     return await attempt(admitted)
                 return await self._release_waiter.reserve(inventory.name, key, admitted, attempt, began)
             except ClaimRefused as error:
-                refusal = refusals.explained(inventory, new, admitted, error, self._inventories.values())
-            if inventory.action == WARN and not dry_run:
+                refusal = refusals.explained(inventory, config, new, admitted, error, self._inventories.values())
+            if config.action == WARN and not dry_run:
                 # If this is refused as well, the controller tries again and reports it.
                 with contextlib.suppress(ClaimRefused):
                     await attempt(admitted, within_limits=False)
             raise refusal
 
 
-def _after_refusal(inventory: Inventory, error: StatusError, why_open: str) -> tuple[Object, str]:
+def _after_refusal(config: MeterConfig, error: StatusError, why_open: str) -> tuple[Object, str]:
     """Turns a refusal into the webhook's response.
 
     The response still admits the request, with a warning, if the action is `Warn`, or during an outage if `why_open`
     gives a reason. Returns the response, and the `result` label for the Prometheus counter of reviews.
     """
     is_outage = error.code >= 500
-    if inventory.action == WARN or (is_outage and why_open):
+    if config.action == WARN or (is_outage and why_open):
         return _admitted([f"admitted only because {why_open}: {error}"]), "error" if is_outage else "warned"
     return _refused(error), "error" if is_outage else "refused"
 

@@ -36,6 +36,7 @@ from quotaapi.meter.claims.rule import AdmittedRequest
 from quotaapi.meter.cluster.hub import directions
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
+from quotaapi.meter.inventory.config import MeterConfig
 
 _MAX_EVENT_MESSAGE: Final = 1024
 _EVENT_LIFETIME: Final = timedelta(minutes=10)
@@ -122,7 +123,12 @@ def _temporary(inventory: Inventory, key: Key, summary: str, why: str) -> Status
 
 
 def explained(
-    inventory: Inventory, obj: Object, request: AdmittedRequest, refusal: ClaimRefused, inventories: Iterable[Inventory]
+    inventory: Inventory,
+    config: MeterConfig,
+    obj: Object,
+    request: AdmittedRequest,
+    refusal: ClaimRefused,
+    inventories: Iterable[Inventory],
 ) -> StatusError:
     """Converts the server's refusal of a claim into the error for the object's author.
 
@@ -131,7 +137,7 @@ def explained(
     """
     key = key_of(obj)
     shortages = shortages_of(refusal.causes)
-    notes = list(_notes(inventory, obj, request, shortages))
+    notes = list(_notes(inventory, config, obj, request, shortages))
     why = "; ".join([str(refusal), *notes])
     others = tuple(inventories)
     pending = [shortage for shortage in shortages if _is_pending(shortage, inventory, key, others)]
@@ -145,7 +151,9 @@ def explained(
     return forbidden(inventory, key, why, [*refusal.causes, *({"reason": NOTE, "message": note} for note in notes)])
 
 
-def _notes(inventory: Inventory, obj: Object, request: AdmittedRequest, shortages: Sequence[Shortage]) -> Iterator[str]:
+def _notes(
+    inventory: Inventory, config: MeterConfig, obj: Object, request: AdmittedRequest, shortages: Sequence[Shortage]
+) -> Iterator[str]:
     """Yields the reasons for a refusal that only the meter knows."""
     if request.budget_note and any(isinstance(shortage, ExhaustedBudget) for shortage in shortages):
         yield request.budget_note
@@ -153,14 +161,14 @@ def _notes(inventory: Inventory, obj: Object, request: AdmittedRequest, shortage
     node = claim.state.node if claim else None
     has_node_price = node is not None and node.pod_uid == text_at(obj, "metadata", "uid")
     if not has_node_price and (of_cost := [shortage for shortage in shortages if shortage.metric == COST]):
-        yield from _assumed_prices(inventory, obj, request, of_cost)
+        yield from _assumed_prices(inventory, config, obj, request, of_cost)
 
 
 def _assumed_prices(
-    inventory: Inventory, obj: Object, request: AdmittedRequest, of_cost: Sequence[Shortage]
+    inventory: Inventory, config: MeterConfig, obj: Object, request: AdmittedRequest, of_cost: Sequence[Shortage]
 ) -> Iterator[str]:
     """Yields a sentence about the prices in an object's cost that would be lower on some nodes, if there are any."""
-    prices = inventory.pricer.prices
+    prices = config.pricer.prices
     selector = dict_at(obj, "spec", "nodeSelector")
     # A spent budget refuses any cost, so only a price of 0 would help.
     is_spent = any(isinstance(shortage, ExhaustedBudget) for shortage in of_cost)

@@ -15,6 +15,7 @@ from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.claims import rule
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.config import MeterConfig
 from quotaapi.meter.inventory.evaluator import PricedObject, version_of
 from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.webhook import refusals
@@ -28,16 +29,16 @@ class _Need(NamedTuple):
 
 
 async def price_request(
-    inventory: Inventory, new: Object, old: Object | None, user: str, *, shrinks: bool
+    inventory: Inventory, config: MeterConfig, new: Object, old: Object | None, user: str, *, shrinks: bool
 ) -> rule.AdmittedRequest | None:
     """Prices a request, and returns the record to add to the object's claim.
 
     Returns None if no quota needs to be reserved, for example because an update doesn't increase the
     price. Raises StatusError if the object can't be priced, and KubeError.
     """
-    if not await _may_evaluate(inventory, new):
+    if not await _may_evaluate(inventory, config, new):
         raise refusals.unavailable(f"the meter needs permission to list and watch {inventory.name}")
-    evaluator = inventory.evaluator
+    evaluator = config.evaluator
     now_seconds = inventory.context.settings.unix_time()
     priced = await evaluator.confirmed(new, now_seconds, trust_cache=True)
     for_pod = priced.covering_pod if user == SCHEDULER and old is None else ""
@@ -48,14 +49,14 @@ async def price_request(
     else:
         base = version_of(old)
         claim = inventory.claims.values.get(key_of(old))
-        priced = inventory.node_prices.priced(priced, claim)
-        was = inventory.node_prices.priced(await evaluator.current(old, now_seconds), claim)
-        need = await _need_of_update(inventory, new, old, priced, was, shrinks=shrinks)
+        priced = config.node_prices.priced(priced, claim)
+        was = config.node_prices.priced(await evaluator.current(old, now_seconds), claim)
+        need = await _need_of_update(inventory, config, new, old, priced, was, shrinks=shrinks)
     if need is None:
         return None
     shared = inventory.shared_device_metrics(key_of(new).namespace, new) if PODS in need.increased else set()
     increased = frozenset(need.increased | (shared & inventory.context.limited))
-    devices = _devices(inventory, priced, shared, is_for_pod=bool(for_pod))
+    devices = _devices(config, priced, shared, is_for_pod=bool(for_pod))
     return rule.AdmittedRequest(secrets.token_hex(6), base, need.amounts, increased, for_pod, devices=devices)
 
 
@@ -68,7 +69,14 @@ def _need_of_create(inventory: Inventory, new: Object, priced: PricedObject) -> 
 
 
 async def _need_of_update(
-    inventory: Inventory, new: Object, old: Object, priced: PricedObject, was: PricedObject, *, shrinks: bool
+    inventory: Inventory,
+    config: MeterConfig,
+    new: Object,
+    old: Object,
+    priced: PricedObject,
+    was: PricedObject,
+    *,
+    shrinks: bool,
 ) -> _Need | None:
     """Compares the price of `new`, which is `priced`, with the price of `old`, which is `was`."""
     limited = inventory.context.limited
@@ -76,21 +84,21 @@ async def _need_of_update(
     before = was.amounts(limited)
     amounts = priced.amounts(limited)
     if isinstance(amounts, str):
-        is_tolerated = isinstance(before, str) and (shrinks or _is_harmless(inventory, new, old))
+        is_tolerated = isinstance(before, str) and (shrinks or _is_harmless(inventory, config, new, old))
         if not is_tolerated:
             raise _unpriceable(inventory, new, amounts)
         if not resumes:
             return None
-        amounts = await _last_charge(inventory, key_of(new), priced)
+        amounts = await _last_charge(inventory, config, key_of(new), priced)
     used = set(rule.excess(amounts, {}))
     if not used:
         return None
     if resumes:  # All of the object's spending is new.
-        unknown = inventory.pricer.unknown_metrics(amounts) & limited if priced.problem else set()
+        unknown = config.pricer.unknown_metrics(amounts) & limited if priced.problem else set()
         return _Need(amounts, used | unknown)
     if isinstance(before, str):
         # The cached claim may be outdated, so the amounts are reserved even if none of them seems to be new.
-        last_charge = await _last_charge(inventory, key_of(new), was)
+        last_charge = await _last_charge(inventory, config, key_of(new), was)
         return _Need(amounts, set(rule.excess(amounts, last_charge)))
     increased = set(rule.excess(amounts, before))
     return _Need(amounts, increased) if increased else None
@@ -100,7 +108,7 @@ def _unpriceable(inventory: Inventory, obj: Object, why: str) -> StatusError:
     return refusals.forbidden(inventory, key_of(obj), f"it cannot be priced: {why}")
 
 
-async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
+async def quote_warnings(inventory: Inventory, config: MeterConfig, obj: Object) -> list[str]:
     """Returns the warnings that tell the client the object's charge, and whether the Meter only warns.
 
     The list is empty if the object can't be priced, or is a finished pod.
@@ -108,26 +116,24 @@ async def quote_warnings(inventory: Inventory, obj: Object) -> list[str]:
     context = inventory.context
     claim = inventory.claims.values.get(key_of(obj))
     try:
-        if not await _may_evaluate(inventory, obj):
+        if not await _may_evaluate(inventory, config, obj):
             return []
-        found = await inventory.evaluator.current(obj, context.settings.unix_time())
+        found = await config.evaluator.current(obj, context.settings.unix_time())
     except KubeError:
         return []
-    amounts = inventory.node_prices.priced(found, claim).amounts(context.limited)
+    amounts = config.node_prices.priced(found, claim).amounts(context.limited)
     if isinstance(amounts, str) or not amounts:
         return []
-    return [quote(amounts), ONLY_WARNS] if inventory.action == WARN else [quote(amounts)]
+    return [quote(amounts), ONLY_WARNS] if config.action == WARN else [quote(amounts)]
 
 
-async def _may_evaluate(inventory: Inventory, obj: Object) -> bool:
+async def _may_evaluate(inventory: Inventory, config: MeterConfig, obj: Object) -> bool:
     """Reports whether the Meter's expressions may see an object that was sent to the webhook. Raises KubeError.
 
     They may if the meter could have listed the object itself (see `meter_access`). A working informer proves that.
     Without one, for example while the meter is starting, the cluster is asked.
-
-    An edit of the Meter replaces `inventory.evaluator`, so take it before awaiting anything else.
     """
-    if not inventory.pricer.has_expressions or not inventory.objects.fault:
+    if not config.pricer.has_expressions or not inventory.objects.fault:
         return True
     try:
         await read(inventory.context.cluster, inventory.resource, key_of(obj))
@@ -136,25 +142,25 @@ async def _may_evaluate(inventory: Inventory, obj: Object) -> bool:
     return True
 
 
-def _devices(inventory: Inventory, priced: PricedObject, shared: set[str], *, is_for_pod: bool) -> frozenset[str]:
+def _devices(config: MeterConfig, priced: PricedObject, shared: set[str], *, is_for_pod: bool) -> frozenset[str]:
     """Returns the types of device that a request asks for. `shared` has the metrics of a pod's existing claims."""
-    devices = inventory.pricer.device_types(priced.price)
+    devices = config.pricer.device_types(priced.price)
     if is_for_pod and (cover := priced.price.cover):
         # The pod has been admitted with the devices that it is charged for, but it can ask for others too.
         devices -= {metric for metric, nanos in cover.devices.items() if nanos}
     return devices | {metric for metric in shared if metric.endswith(DEVICES_OF_CLASS)}
 
 
-async def _last_charge(inventory: Inventory, key: Key, priced: PricedObject) -> Usage:
+async def _last_charge(inventory: Inventory, config: MeterConfig, key: Key, priced: PricedObject) -> Usage:
     """Returns the charge of an object that can't be priced, which only its claim remembers. Raises KubeError."""
     context = inventory.context
     claim = inventory.claims.values.get(key)
     if claim is None:  # The cache may not have been filled yet.
-        claim = await inventory.review_store.get(key, context.namespaces.charged_to(key.namespace))
-    return inventory.charges.cost(priced, claim, context.limited)
+        claim = await config.review_store.get(key, context.namespaces.charged_to(key.namespace))
+    return config.charges.cost(priced, claim, context.limited)
 
 
-def _is_harmless(inventory: Inventory, new: Object, old: Object) -> bool:
+def _is_harmless(inventory: Inventory, config: MeterConfig, new: Object, old: Object) -> bool:
     """Reports whether an update can be admitted even though the object can't be priced.
 
     That is the case if the update changes nothing that the charge depends on, or only the metadata or the status,
@@ -163,7 +169,7 @@ def _is_harmless(inventory: Inventory, new: Object, old: Object) -> bool:
     changed = {name for name in new.keys() | old.keys() if new.get(name) != old.get(name)}
     if changed <= {"metadata", "status"} or _ends_deletion(new, old):
         return True
-    return inventory.pricer.keeps_charge(new, old, inventory.context.settings.unix_time())
+    return config.pricer.keeps_charge(new, old, inventory.context.settings.unix_time())
 
 
 def _ends_deletion(new: Object, old: Object) -> bool:

@@ -12,6 +12,7 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import rule
 from quotaapi.meter.claims.client import Outdated
 from quotaapi.meter.inventory.cache import Inventory
+from quotaapi.meter.inventory.config import MeterConfig
 from quotaapi.meter.workloads.attribution import Attribution
 
 _FIRST_CONFLICT_SECONDS: Final = 0.02
@@ -23,6 +24,7 @@ _RESENDS: Final = 6
 
 async def record_request(
     inventory: Inventory,
+    config: MeterConfig,
     key: Key,
     admitted: rule.AdmittedRequest,
     attribution: Attribution,
@@ -38,7 +40,7 @@ async def record_request(
 
     Resending is safe, because every write is a compare-and-swap.
     """
-    namespace = await _charged_to(inventory, key.namespace)
+    namespace = await _charged_to(inventory, config, key.namespace)
     claim = inventory.claims.stored_in(namespace, key)
     is_outdated = False
     pauses = Backoff(_FIRST_RESEND_SECONDS, math.inf)
@@ -46,12 +48,10 @@ async def record_request(
     while True:
         try:
             if is_outdated:
-                claim = await inventory.review_store.get(key, namespace)
+                claim = await config.review_store.get(key, namespace)
             before = claim.state if claim else rule.NOTHING
             after = rule.admit(before, admitted, within_limits=within_limits)
-            return await inventory.review_store.save(
-                key, claim, after, attribution, namespace=namespace, dry_run=dry_run
-            )
+            return await config.review_store.save(key, claim, after, attribution, namespace=namespace, dry_run=dry_run)
         except Outdated:
             if is_outdated:  # Back off, because even a freshly read claim caused a conflict.
                 await asyncio.sleep(conflict_pauses.next())
@@ -65,10 +65,10 @@ async def record_request(
             await asyncio.sleep(pauses.next())
 
 
-async def _charged_to(inventory: Inventory, namespace: str) -> str:
+async def _charged_to(inventory: Inventory, config: MeterConfig, namespace: str) -> str:
     """Returns the hub's namespace in which to reserve quota for a request. Raises KubeError."""
     namespaces = inventory.context.namespaces
-    if inventory.scope.selects(namespace, namespaces.labels(namespace), has_claim=False):
+    if config.scope.selects(namespace, namespaces.labels(namespace), has_claim=False):
         return namespaces.charged_to(namespace)
     # kube-apiserver has called the webhook, so it knows labels that the cache doesn't have yet.
     return await namespaces.read_charged_to(namespace)

@@ -109,10 +109,10 @@ async def test_a_workload_is_reactivated_when_the_meter_stops_refusing_its_pods(
     await queue.add()
     assert await queue.after_pass() == ["train"]
     inventories = scene.meter.service.inventories
-    before = inventories["pods"].meter
+    before = inventories["pods"].config.meter
 
     await scene.change_meter(**change)
-    await until(lambda: inventories["pods"].meter != before)
+    await until(lambda: inventories["pods"].config.meter != before)
 
     assert await queue.after_pass() == []
 

@@ -87,7 +87,7 @@ async def test_nothing_is_evicted_unless_the_meter_denies(scene: Scene, obstacle
     async def switch(action: str) -> None:
         service.set_emergency(action == "emergency")
         await scene.change_meter(action="Deny" if action == "emergency" else action)
-        await until(lambda: service.inventories["pods"].action == action.replace("emergency", "Observe"))
+        await until(lambda: service.inventories["pods"].config.action == action.replace("emergency", "Observe"))
         await scene.meter.until_cached(scene.team, "web")
 
     await scene.meter.run_for(GRACE - 1)

@@ -58,7 +58,7 @@ async def test_an_object_keeps_spending_after_its_type_is_retired(scene: Scene) 
     await until(lambda: any(found.problem for found in inventories["configmaps"].objects.values.values()))
     (unpriced,) = inventories["configmaps"].objects.values.values()
 
-    assert inventories["configmaps"].charges.running(unpriced, claim, {CPU})[CPU] == 2 * NANOS
+    assert inventories["configmaps"].config.charges.running(unpriced, claim, {CPU})[CPU] == 2 * NANOS
 
 
 async def test_an_object_that_has_never_been_priced_cannot_resume(scene: Scene) -> None:

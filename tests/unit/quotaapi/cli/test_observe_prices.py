@@ -9,7 +9,7 @@ from tests.helpers.objects.prices import STARTED, pod_price
 
 async def test_a_slice_pays_its_share_of_a_gpu() -> None:
     requests = {"nvidia.com/mig-7g.80gb": "2", "example.com/fpga": "1"}
-    inventory = Mock(meter={"spec": {}})
+    inventory = Mock(config=Mock(meter={"spec": {}}))
     inventory.objects.values = {"pod": Mock(price=pod_price(requests, STARTED))}
     server = AsyncMock()
 

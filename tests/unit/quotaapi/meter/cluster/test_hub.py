@@ -100,7 +100,7 @@ async def test_a_clusters_action_ends_with_its_object_as_it_would_after_a_restar
 
         service.context.membership.informer.remove(cluster)
 
-        assert service.context.action_of(service.inventories["pods"].meter) == "Deny"
+        assert service.context.action_of(service.inventories["pods"].config.meter) == "Deny"
 
 
 @pytest.mark.parametrize(

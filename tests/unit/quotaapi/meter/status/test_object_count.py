@@ -17,7 +17,7 @@ def an_inventory(**counts: int) -> Any:
         keys_by_namespace=keys,
         changed_namespaces=set(keys),
         context=SimpleNamespace(limited=frozenset()),
-        pricer=SimpleNamespace(uncontrolled=Mock(return_value=())),
+        config=SimpleNamespace(pricer=SimpleNamespace(uncontrolled=Mock(return_value=()))),
         is_selected=lambda _key: True,
     )
 
@@ -36,7 +36,7 @@ async def test_only_the_namespaces_that_have_changed_are_counted_again() -> None
     inventory = an_inventory(quiet=100, busy=3, emptied=1)
     counter = ObjectCounter(inventory)
     await counter.count()
-    inventory.pricer.uncontrolled.reset_mock()
+    inventory.config.pricer.uncontrolled.reset_mock()
     inventory.keys_by_namespace["busy"].pop()
     del inventory.keys_by_namespace["emptied"]
     inventory.changed_namespaces.update(("busy", "emptied"))
@@ -44,4 +44,4 @@ async def test_only_the_namespaces_that_have_changed_are_counted_again() -> None
     counts = [(await counter.count()).objects for _ in range(2)]
 
     assert counts == [102, 102]
-    assert inventory.pricer.uncontrolled.call_count == 2
+    assert inventory.config.pricer.uncontrolled.call_count == 2

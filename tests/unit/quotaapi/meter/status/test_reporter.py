@@ -25,10 +25,11 @@ from tests.helpers.objects.builders import an_entry
 
 
 def an_inventory(action: str, backlog: list[Key]) -> Mock:
-    inventory = Mock(action=action, is_emergency=False, fault="", has_old_prices=False, backlog=Backlog())
+    inventory = Mock(fault="", has_old_prices=False, backlog=Backlog())
+    inventory.config = Mock(action=action, enforcement=Mock(is_emergency=False))
     inventory.changes.urgent = set()
     inventory.changes.newly_limited = {}
-    inventory.meter = {"metadata": {"generation": 1, "uid": "1"}, "spec": {"action": action}}
+    inventory.config.meter = {"metadata": {"generation": 1, "uid": "1"}, "spec": {"action": action}}
     inventory.changes.dirty.return_value = backlog
     inventory.claims.values = {}
     inventory.context.quotas = {}

@@ -54,7 +54,7 @@ def charge(gpus: str) -> Object:
 
 
 async def price(inventory: Inventory, new: Object, old: Object | None = None, user: str = "ada") -> AdmittedRequest:
-    admitted = await price_request(inventory, new, old, user, shrinks=False)
+    admitted = await price_request(inventory, inventory.config, new, old, user, shrinks=False)
     assert admitted is not None
     return admitted
 
@@ -94,7 +94,8 @@ async def test_an_update_reserves_the_whole_new_price(old: Object, new: Object, 
     ],
 )
 async def test_an_update_that_adds_nothing_needs_no_reservation(old: Object, new: Object) -> None:
-    assert await price_request(machines(charge("2")), new, old, "ada", shrinks=False) is None
+    inventory = machines(charge("2"))
+    assert await price_request(inventory, inventory.config, new, old, "ada", shrinks=False) is None
 
 
 @pytest.mark.parametrize("old", [None, a_machine("2"), a_machine("few")])
@@ -127,7 +128,7 @@ async def test_only_a_new_pod_spends_the_limited_metrics_of_the_devices_that_it_
 )
 async def test_a_pod_only_covers_what_the_scheduler_creates(monkeypatch, user, old, for_pod) -> None:
     inventory = machines({})
-    without_gpus = inventory.evaluator.cached(a_machine("0"), 0)
+    without_gpus = inventory.config.evaluator.cached(a_machine("0"), 0)
     monkeypatch.setattr(PricedObject, "covering_pod", "pod")
     monkeypatch.setattr(PricedObject, "covered", lambda _self: without_gpus)
 
@@ -141,9 +142,22 @@ async def test_a_referenced_object_is_taken_from_the_cache() -> None:
     original = {"name": "original", "resources": [{"apiVersion": "v1", "resource": "configmaps"}], "objectName": "'vm'"}
     charges = [{"metrics": f"{{'{GPU}': int(references.original.gpus)}}"}]
     inventory = an_inventory(a_meter("configmaps", references=[original], charges=charges))
-    (informer,) = inventory.evaluator.informers.values()
+    (informer,) = inventory.config.evaluator.informers.values()
     informer.put(a_machine("4"))
 
     admitted = await price(inventory, a_core("ConfigMap", "copy", "team"))
 
     assert admitted.amounts == decode({COUNT: "1", GPU: "4"})
+
+
+async def test_an_edit_of_the_meter_does_not_reach_a_review_that_has_begun(monkeypatch: pytest.MonkeyPatch) -> None:
+    inventory = machines({})
+    inventory.objects = Mock(fault="not listed yet", values={})
+
+    async def edit_during_the_read(*_what: object) -> None:
+        assert inventory.update(cast("RawMeter", a_meter("configmaps")), None)
+
+    monkeypatch.setattr("quotaapi.meter.webhook.request_price.read", edit_during_the_read)
+
+    assert GPU in (await price(inventory, a_machine("2"))).amounts
+    assert GPU not in (await price(inventory, a_machine("2"))).amounts
