@@ -250,8 +250,7 @@ class MeterService:
                 return False
             self._running[name][0].reporter.start_over()
         else:
-            inventory = Inventory(meter, self._context, pods)
-            inventory.inventories = self._inventories
+            inventory = Inventory(meter, self._context, pods, self._inventories)
             self._inventories[name] = inventory
             runner = MeterRunner(inventory, self.status, self._heartbeats.heard)
             self._running[name] = runner, tasks.create_task(runner.run())
@@ -261,11 +260,11 @@ class MeterService:
 
     def _relabelled(self, namespace: str) -> None:
         for inventory in self._inventories.values():
-            inventory.relabelled(namespace)
+            inventory.dispatcher.relabelled(namespace)
 
     def _limits_changed(self) -> None:
         for inventory in self._inventories.values():
-            inventory.limits_changed()
+            inventory.dispatcher.limits_changed()
 
 
 def _key_if_valid(meter: Object) -> Key | None:

@@ -56,7 +56,7 @@ class Tick:
             await asyncio.sleep(_MIN_DELAY_SECONDS)
             for key in due:
                 self._loop.add(key, bulk=key not in self._inventory.changes.urgent)
-            if self._inventory.claims.informer.is_watching and not self._inventory.has_old_prices:
+            if self._inventory.claims.informer.is_watching and not self._inventory.repricer.has_old_prices:
                 self._deliver_bulk()
 
     def _deliver_bulk(self) -> None:

@@ -25,6 +25,7 @@ from quotaapi.meter.api_resources import ApiResource
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.config import MeterConfig
+from quotaapi.meter.inventory.dra import shared_device_metrics
 from quotaapi.meter.kueue.budgets import denying_inventory
 from quotaapi.meter.service import MeterService
 
@@ -49,7 +50,7 @@ async def metrics_of(service: MeterService, workload: Object) -> frozenset[str]:
             except ValueError:
                 continue
             metrics |= await _priced(pods, config, key, {**template, "spec": spec})
-            metrics |= pods.shared_device_metrics(key.namespace, template) & service.context.limited
+            metrics |= shared_device_metrics(pods, key.namespace, template) & service.context.limited
     if devices := denying_inventory(service, RESOURCE_CLAIMS, key.namespace):
         metrics |= await _device_metrics(devices, key.namespace, templates)
     return frozenset(metrics)

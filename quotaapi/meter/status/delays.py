@@ -43,7 +43,7 @@ def _metered_namespaces(inventory: Inventory) -> Iterable[str]:
 
 def _oldest_changes(inventory: Inventory, refused: Container[Key], instant: float) -> dict[str, float]:
     # A difference that the first list has found may be of any age, so a restart doesn't interrupt a gap.
-    cutoff = max(instant - _ORDINARY_SECONDS, inventory.first_listed_at)
+    cutoff = max(instant - _ORDINARY_SECONDS, inventory.dispatcher.first_listed_at)
     starts: dict[str, float] = {}
     seen: set[str] = set()
     for key, start in inventory.changes.out_of_sync.items():  # The oldest come first.

@@ -39,7 +39,7 @@ class ObjectCounter:
     async def count(self) -> Census:
         """Returns the current counts. It regularly yields to other tasks, so that it doesn't delay reviews."""
         config = self._inventory.config
-        changed = self._inventory.changed_namespaces
+        changed = self._inventory.index.changed_namespaces
         for namespace in list(changed):
             changed.remove(namespace)
             self._by_namespace.pop(namespace, None)
@@ -56,7 +56,7 @@ class ObjectCounter:
 
     async def _count_in(self, config: MeterConfig, namespace: str) -> Census:
         inventory = self._inventory
-        objects = {key: inventory.objects.values[key] for key in inventory.keys_by_namespace.get(namespace, ())}
+        objects = {key: inventory.objects.values[key] for key in inventory.index.keys_by_namespace.get(namespace, ())}
         if not objects or not inventory.is_selected(next(iter(objects))):
             return Census(0, {}, {})
         unpriced: dict[Key, str] = {}

@@ -48,6 +48,7 @@ from quotaapi.kube.keys import Key
 from quotaapi.meter.claims import rule
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
+from quotaapi.meter.inventory.dra import gpus_through_dra
 from quotaapi.meter.status.cluster_status import ClusterStatus, Readiness
 from quotaapi.meter.status.delays import find_delays
 from quotaapi.meter.status.entry_size import uncounted_namespaces
@@ -233,7 +234,7 @@ class Reporter:
                 f"for up to {self._settings.reservation_seconds:g} s"
             )
             return Readiness(False, EARLIER_WRITES, why)
-        return _CHARGING if inventory.has_old_prices or self._has_uncharged() else ready
+        return _CHARGING if inventory.repricer.has_old_prices or self._has_uncharged() else ready
 
     def _has_uncharged(self) -> bool:
         if self._uncharged is None:
@@ -342,7 +343,7 @@ class Reporter:
             entry["mayEvict"] = True
         if name == PODS and (overdue := self._overdue_evictions()):
             entry["overdueEvictions"] = overdue
-        if not self._settings.shoot and (gpus := self._inventory.gpus_through_dra()):
+        if not self._settings.shoot and (gpus := gpus_through_dra(self._inventory)):
             entry["deviceClassMetrics"] = gpus
         # In a Shoot, the objects in excluded namespaces are still counted.
         if self._settings.excluded_namespaces and not self._settings.shoot:

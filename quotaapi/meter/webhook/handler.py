@@ -218,7 +218,7 @@ class Webhook:
             if is_cut_off:
                 claims.retry_soon()
             is_late = time.monotonic() > began + MAX_WAIT_SECONDS * (2 if is_cut_off else 1)
-            if is_late or (not behind and inventory.knows_backlog(key)):
+            if is_late or (not behind and inventory.dispatcher.knows_backlog(key)):
                 break
             await asyncio.sleep(_BUSY_SECONDS)
         if behind:

@@ -16,6 +16,7 @@ from quotaapi.meter.claims import rule
 from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.config import MeterConfig
+from quotaapi.meter.inventory.dra import shared_device_metrics
 from quotaapi.meter.inventory.evaluator import PricedObject, version_of
 from quotaapi.meter.pricing.extended_resources import SCHEDULER
 from quotaapi.meter.webhook import refusals
@@ -54,7 +55,7 @@ async def price_request(
         need = await _need_of_update(inventory, config, new, old, priced, was, shrinks=shrinks)
     if need is None:
         return None
-    shared = inventory.shared_device_metrics(key_of(new).namespace, new) if PODS in need.increased else set()
+    shared = shared_device_metrics(inventory, key_of(new).namespace, new) if PODS in need.increased else set()
     increased = frozenset(need.increased | (shared & inventory.context.limited))
     devices = _devices(config, priced, shared, is_for_pod=bool(for_pod))
     return rule.AdmittedRequest(secrets.token_hex(6), base, need.amounts, increased, for_pod, devices=devices)

@@ -141,7 +141,7 @@ async def scene(metered: MeteredCluster, fake: RestorableCluster, server: Server
             await connect(stack, fake.kubeconfig),
             await connect(stack, server.data_dir / "admin.kubeconfig"),
             MeterSettings("east"),
-            relabelled=lambda namespace: inventory.relabelled(namespace),
+            relabelled=lambda namespace: inventory.dispatcher.relabelled(namespace),
             limits_changed=lambda: None,
             shoot_changed=lambda: None,
         )

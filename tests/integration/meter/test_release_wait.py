@@ -8,6 +8,7 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import replace
 from typing import Any, TypeVar
 from uuid import uuid4
 
@@ -53,7 +54,7 @@ class Replicas:
         """Runs the controller for just these pods."""
         task = self.start(ClaimController(self._releaser).run())
         for key in keys:
-            self._releaser.end_backlog(key)
+            self._releaser.dispatcher.end_backlog(key)
         yield
         task.cancel()
         await asyncio.wait([task])
@@ -106,7 +107,7 @@ async def replicas(
             await connect(stack, fake.kubeconfig),
             await connect(stack, server.data_dir / "admin.kubeconfig"),
             MeterSettings("east"),
-            relabelled=lambda namespace: inventory.relabelled(namespace),
+            relabelled=lambda namespace: inventory.dispatcher.relabelled(namespace),
             limits_changed=lambda: None,
             shoot_changed=lambda: None,
         )
@@ -226,5 +227,6 @@ async def test_nothing_else_waits(metered: MeteredCluster, replicas: Replicas) -
         assert await replicas.review(team, "unaffordable") == 403
         assert (await metered.api.patch("Quota", team, "quota", {"spec": {"budget": None}})).status == 200
 
-        replicas.reviewer.action = "Warn"
+        config = replicas.reviewer.config
+        replicas.reviewer.config = replace(config, enforcement=config.enforcement._replace(action="Warn"))
         assert await replicas.review(team, "warned") == 201

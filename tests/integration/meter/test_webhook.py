@@ -116,8 +116,8 @@ async def test_scaling_is_priced_like_an_update(
     await post(f"/apis/{group}/v1/namespaces/{replica.team}/pools", pool)
     charge = {"metrics": f"{{'{CPU}': object{path} * object.spec.cpusEach}}"}
     inventory = await replica.enforce(f"pools.{group}", charges=[charge])
-    await until(lambda: inventory.knows_backlog(Key(replica.team, "pool")))
-    inventory.end_backlog(Key(replica.team, "pool"))
+    await until(lambda: inventory.dispatcher.knows_backlog(Key(replica.team, "pool")))
+    inventory.dispatcher.end_backlog(Key(replica.team, "pool"))
 
     assert code_of(await replica.review_scale(group, 0)) == 200
     assert mentions((await replica.review_scale(group, 3))["status"]["message"], f"{CPU}=6")

@@ -48,7 +48,7 @@ async def test_a_silent_etcd_confirms_nothing(stack: Stack, read: AsyncMock, mon
     monkeypatch.setattr(history_check, "TIMEOUT_SECONDS", 0)
     read.side_effect = asyncio.Event().wait
 
-    assert await asyncio.gather(end_a_watch(stack), end_a_watch(stack)) == [False, False]
+    assert not any(await asyncio.gather(end_a_watch(stack), end_a_watch(stack)))
 
 
 @pytest.mark.usefixtures("read")

@@ -244,7 +244,7 @@ async def test_a_service_is_remembered_for_half_an_hour_even_if_the_meter_is_edi
     scene.meter.cluster.watches_flow.clear()
     await scene.metered.delete_pod(during["metadata"]["name"], scene.team)
     await scene.change_meter(labels=["app"])
-    await until(lambda: shop.inventory().config.labels == ["app"] and not shop.inventory().has_old_prices)
+    await until(lambda: shop.inventory().config.labels == ["app"] and not shop.inventory().repricer.has_old_prices)
     scene.meter.cluster.watches_flow.set()
     await shop.until_cached(lasting)
     await until(lambda: Key(scene.team, during["metadata"]["name"]) not in shop.inventory().objects.values)

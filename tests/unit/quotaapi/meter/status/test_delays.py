@@ -15,7 +15,7 @@ POD = Key("shop", "web")
 @pytest.fixture
 def inventory(monkeypatch) -> Mock:
     monkeypatch.setattr("quotaapi.meter.status.delays.time", Mock(monotonic=lambda: NOW))
-    made = Mock(fault="", first_listed_at=0, objects=Mock(fault="", heard_at=NOW))
+    made = Mock(fault="", dispatcher=Mock(first_listed_at=0), objects=Mock(fault="", heard_at=NOW))
     made.is_selected = lambda key: key.namespace != "unmetered"
     made.claims = Mock(values={}, of=lambda _key: [])
     made.context.settings.shoot = None
@@ -27,7 +27,7 @@ def test_a_recent_change_is_only_a_delay_if_it_was_refused_or_found_at_the_start
     inventory.changes.out_of_sync = {POD: NOW - 1}
     assert find_delays(inventory, ()) == {}
     assert find_delays(inventory, {POD}) == {"hub-shop": 1}
-    inventory.first_listed_at = NOW - 1
+    inventory.dispatcher.first_listed_at = NOW - 1
     assert find_delays(inventory, ()) == {"hub-shop": 1}
 
 

@@ -14,8 +14,7 @@ def an_inventory(**counts: int) -> Any:
     keys = {name: {Key(name, f"pod-{number}") for number in range(count)} for name, count in counts.items()}
     return SimpleNamespace(
         objects=SimpleNamespace(values={key: priced for name in keys for key in keys[name]}),
-        keys_by_namespace=keys,
-        changed_namespaces=set(keys),
+        index=SimpleNamespace(keys_by_namespace=keys, changed_namespaces=set(keys)),
         context=SimpleNamespace(limited=frozenset()),
         config=SimpleNamespace(pricer=SimpleNamespace(uncontrolled=Mock(return_value=()))),
         is_selected=lambda _key: True,
@@ -37,9 +36,9 @@ async def test_only_the_namespaces_that_have_changed_are_counted_again() -> None
     counter = ObjectCounter(inventory)
     await counter.count()
     inventory.config.pricer.uncontrolled.reset_mock()
-    inventory.keys_by_namespace["busy"].pop()
-    del inventory.keys_by_namespace["emptied"]
-    inventory.changed_namespaces.update(("busy", "emptied"))
+    inventory.index.keys_by_namespace["busy"].pop()
+    del inventory.index.keys_by_namespace["emptied"]
+    inventory.index.changed_namespaces.update(("busy", "emptied"))
 
     counts = [(await counter.count()).objects for _ in range(2)]
 

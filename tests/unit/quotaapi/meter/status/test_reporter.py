@@ -24,8 +24,13 @@ from tests.helpers.fakes.clock import Clock
 from tests.helpers.objects.builders import an_entry
 
 
+@pytest.fixture(autouse=True)
+def no_device_classes(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reporter, "gpus_through_dra", lambda _pods: [])
+
+
 def an_inventory(action: str, backlog: list[Key]) -> Mock:
-    inventory = Mock(fault="", has_old_prices=False, backlog=Backlog())
+    inventory = Mock(fault="", repricer=Mock(has_old_prices=False), backlog=Backlog())
     inventory.config = Mock(action=action, enforcement=Mock(is_emergency=False))
     inventory.changes.urgent = set()
     inventory.changes.newly_limited = {}

@@ -112,7 +112,9 @@ async def test_an_object_that_was_never_priced_resumes_as_if_it_used_every_limit
 
 
 async def test_only_a_new_pod_spends_the_limited_metrics_of_the_devices_that_it_shares(monkeypatch) -> None:
-    monkeypatch.setattr(Inventory, "shared_device_metrics", lambda *_: {GPU, "requests.example.com/fpga"})
+    monkeypatch.setattr(
+        "quotaapi.meter.webhook.request_price.shared_device_metrics", lambda *_: {GPU, "requests.example.com/fpga"}
+    )
     inventory = an_inventory(a_meter())
     pod = a_pod("web", "team", {"cpu": "1"})
 
