@@ -7,8 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from apis.group import GROUP
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.informer import WATCH_SECONDS, Informer
+from quotaapi.kube.informer import WATCH_SECONDS, Informer, RestoreSafeInformer
 from tests.helpers.meter.metered_cluster import MeteredCluster
 from tests.helpers.network.silence import proxied
 from tests.helpers.server.process import GROUP_PATH
@@ -56,7 +57,8 @@ async def test_quiet_watches_do_not_list_again(cluster) -> None:
         stack.push_async_callback(client.close)
         tasks = await stack.enter_async_context(asyncio.TaskGroup())
         for path in paths:
-            stack.callback(tasks.create_task(Informer(spy, path, bool, listed=listed).run()).cancel)
+            informer = RestoreSafeInformer if GROUP in path else Informer
+            stack.callback(tasks.create_task(informer(spy, path, bool, listed=listed).run()).cancel)
 
         await until(lambda: spy.watch.call_count >= 3 * len(paths), seconds=4 * WATCH_SECONDS)
 

@@ -13,7 +13,7 @@ from apis.meta.storage.transaction import Unavailable
 from quotaapi.kube import api_client, informer
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable
-from quotaapi.kube.informer import Informer
+from quotaapi.kube.informer import RestoreSafeInformer
 from storage.etcd import snapshot, wire
 from storage.etcd.client import Client
 from storage.versioner import revision_of
@@ -101,7 +101,7 @@ async def test_a_quiet_watch_does_not_list_again_after_a_compaction(link, api: A
     monkeypatch.setattr(informer, "WATCH_SECONDS", 2)
     spy = Mock(wraps=link[1])
     listed = Mock()
-    quiet = Informer(spy, PROFILES, bool, listed=listed, selector="metadata.name=awaited")
+    quiet = RestoreSafeInformer(spy, PROFILES, bool, listed=listed, selector="metadata.name=awaited")
     run_during_test(quiet.run())
     await quiet.synced.wait()
 
