@@ -18,7 +18,7 @@ def test_a_report_that_only_has_costs_says_that_it_needs_prices(site: Installati
 
     said = capsys.readouterr().err
     assert mentions(said, "needs prices", "--by namespace")
-    assert "Nothing was spent" not in said
+    assert "No spending" not in said
     Reader(site.url, ADMIN, f"/bill?by={by}").shows(".empty", "needs prices")
 
 

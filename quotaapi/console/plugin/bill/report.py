@@ -85,7 +85,7 @@ async def _print_notes(session: Session, bills: Sequence[Bill], period: DayRange
             "so it needs prices. To see what ran without a price, use --by namespace."
         )
     elif not first.rows:
-        note(f"Nothing was spent {when} by {first.coverage}.{await _empty_bill_hint(session, first)}")
+        note(f"No spending was recorded {when} for {first.coverage}.{await _empty_bill_hint(session, first)}")
     elif period.last >= first.today:
         note(f"{period.name} has not ended yet. This is the spending until {time_words(first.as_of)}.")
 

@@ -137,7 +137,7 @@ async def test_a_quota_with_bindings_does_not_see_the_items_of_the_namespace(wor
     for group_by, name in (("item", "Other"), ("cluster", "")):
         bound = await world.bill(f"groupBy={group_by}", quota="garden-trial/quota")
         assert costs(bound) == [(name, "52.8")]
-        assert "bindings" in bound["warnings"][0]
+        assert "bindings" in bound["warnings"][-1]
 
 
 @pytest.mark.parametrize(

@@ -282,3 +282,26 @@ async def test_a_bill_warns_if_it_begins_before_the_oldest_stored_day(world: Wor
     bill = await world.bill(f"from={day}&to={day}")
 
     assert bool(bill.get("warnings")) == warns
+
+
+@pytest.mark.parametrize(
+    "asked", ["", "groupBy=item", "interval=day&limit=2", "quota=platform/sales", "namespace=shop", "label=team=vision"]
+)
+async def test_a_bill_says_when_its_records_begin(world: World, later, asked: str) -> None:
+    await later(4)
+
+    for first, expected in (("2025-03-01", [True]), ("2026-01-28", [True]), ("2026-01-29", [])):
+        for page in await world.pages("bills", f"from={first}&to=2026-02-28&{asked}"):
+            assert ["2026-01-29" in warning for warning in page["warnings"]] == expected
+
+
+async def test_idle_days_are_not_the_beginning_of_the_records(world: World, later) -> None:
+    await later(1)
+    await world.delete("quotaclaims", "shop", "claim")
+    await later(5)
+    await world.have(a_claim(metrics={"cost": "1"}, namespace="shop", binding=None))
+    await later(1)
+
+    bill = await world.bill("namespace=shop&from=2026-02-01")
+
+    assert (bill["days"][0]["date"], bill["warnings"]) == ("2026-02-04", [])

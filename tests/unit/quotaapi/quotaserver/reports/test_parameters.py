@@ -18,7 +18,7 @@ from tests.helpers.objects.departments import RESEARCH
 async def test_a_label_that_is_not_recorded_gets_a_warning(world: World) -> None:
     world.wait(hours=1)
 
-    bill = await world.bill("groupBy=label:owner")
+    bill = await world.bill("from=2026-01-29&groupBy=label:owner")
 
     assert (costs(bill), len(bill["warnings"])) == ([("", "113")], 1)
     assert (await world.usage("label=owner=ada"))["warnings"] == bill["warnings"]
@@ -28,7 +28,7 @@ async def test_a_meter_that_is_out_of_order_gets_a_warning_from_its_first_day(wo
     await world.have(a_meter())
     world.wait(hours=1)
 
-    assert len((await world.bill())["warnings"]) == 1
+    assert len((await world.bill("from=2026-01-29"))["warnings"]) == 1
     assert len((await world.usage())["warnings"]) == 1
     assert (await world.bill("to=2026-01-28"))["warnings"] == []
 
