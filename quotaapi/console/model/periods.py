@@ -34,6 +34,11 @@ class DayRange:
         first = date(day.year, day.month - (day.month - 1) % 3, 1)
         return cls(first, cls.month(first.replace(month=first.month + 2)).last, "quarter")
 
+    @classmethod
+    def last_days(cls, count: int, today: date) -> "DayRange":
+        """Returns `count` days, of which `today` is the last."""
+        return cls(today - timedelta(count - 1), today)
+
     @property
     def name(self) -> str:
         """The period's name, such as `2026-11`, `2026-Q4`, `2026-11-09` or `2026-11-09 to 2026-11-15`."""
@@ -76,10 +81,10 @@ def presets(today: date) -> dict[str, DayRange]:
     }
 
 
-def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
+def period_of(given: Mapping[str, str | None], today: date, default: DayRange | None = None) -> DayRange:
     """Returns the period selected by the options `month`, `quarter`, or `from` and `to`.
 
-    The default is the current month.
+    Without any of them, it returns `default`, or else the current month.
 
     Raises ConsoleError if the options are invalid.
     """
@@ -97,7 +102,7 @@ def period_of(given: Mapping[str, str | None], today: date) -> DayRange:
         day = f"{found[1]}-{int(found[2]) * 3:02}-01" if found else ""
         return DayRange.quarter(_day(day, f"a quarter such as {DayRange.quarter(today).name}"))
     if not (first or last):
-        return DayRange.month(today)
+        return default or DayRange.month(today)
     start = _day(first or "", f"a first day such as {today}")
     end = _day(last, f"a last day such as {today}") if last else max(start, today)
     if end < start:

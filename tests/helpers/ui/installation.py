@@ -5,6 +5,7 @@ import signal
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import Any
@@ -14,6 +15,7 @@ import requests
 from aiohttp import web
 
 from apis.group import GROUP
+from apis.meta.clock import utc_now
 from apis.meta.encoding import codec
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from quotaapi.cli.register.roles import roles
@@ -142,7 +144,7 @@ class Installation:
         ca = str(server.authorities.serving.path)
         return fetch(method, url, ADMIN, json=body, headers=headers, verify=ca)
 
-    def plugin(self, token: str, *arguments: str, home: str = "default") -> int:
+    def plugin(self, token: str, *arguments: str, home: str = "default", now: datetime | None = None) -> int:
         """Runs `kubectl quota` in this process, with `home` as its context's namespace. Returns its exit code."""
         authority = self.cluster.server.authorities.kube.path
         server = (f"--server={self.cluster.url}", f"--certificate-authority={authority}")
@@ -153,7 +155,8 @@ class Installation:
         }
         with NamedTemporaryFile(buffering=0) as file:
             file.write(codec.encode(config))
-            return kubectl_quota([*arguments, f"--kubeconfig={file.name}", f"--token={token}", *server])
+            flags = (f"--kubeconfig={file.name}", f"--token={token}", *server)
+            return kubectl_quota([*arguments, *flags], lambda: now or utc_now())
 
     def have(self, *objects: Object) -> None:
         """Create objects, with their namespaces and secrets."""

@@ -54,7 +54,7 @@ def test_the_tree_is_as_documented_and_a_report_adds_no_child_to_its_parent(
             a_claim(metrics={"gpu": "24"}, namespace="eyes", binding=None),
             a_claim(metrics={"gpu": "6"}, namespace="ann", binding=None),
         )
-        shown = [run("-n", "research"), run("-n", "platform")]
+        shown = [run("show", RESEARCH), run("show", "research/vision")]
         spent = []
         for which in (f"--quota={RESEARCH}", "-A", f"--quota={RESEARCH}"):
             rows = decode_json(run("report", which, "-o", "json").encode()).value["rows"]

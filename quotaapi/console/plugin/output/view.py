@@ -1,7 +1,7 @@
 """Prints the plugin's output, which is wrapped and colored on a terminal, and uses plain columns when it's piped."""
 
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import zip_longest
 from typing import Final
 
@@ -34,6 +34,7 @@ class View:
         self.headers = headers
         self.is_terminal = self._console.is_terminal and not wide
         self.width = self._console.width
+        self._printed_lines = 0
 
     def line(self, text: str, *, hanging: int = 0, style: str = "") -> None:
         """Prints text, wrapping it between words if the output is a terminal.
@@ -43,19 +44,33 @@ class View:
         """
         if text.startswith("\n"):
             self.styled(Text())
-        line = one_line(text.removeprefix("\n"))
-        parts = [line]
-        if self.is_terminal and len(line) > self.width:
-            parts = textwrap.wrap(
-                line, self.width, subsequent_indent=" " * hanging, break_long_words=False, break_on_hyphens=False
-            )
-        for part in parts:
+        for part in self._wrapped(text.removeprefix("\n"), hanging):
             self.styled(Text(part, style=style))
+
+    def _wrapped(self, text: str, hanging: int = 0) -> list[str]:
+        line = one_line(text)
+        if not self.is_terminal or len(line) <= self.width:
+            return [line]
+        return textwrap.wrap(
+            line, self.width, subsequent_indent=" " * hanging, break_long_words=False, break_on_hyphens=False
+        )
 
     def styled(self, text: Text) -> None:
         """Prints one line without wrapping it, and escapes its control characters."""
         text.plain = one_line(text.plain)
         self._console.print(text, soft_wrap=True)
+        self._printed_lines += 1
+
+    def warn(self, text: str) -> None:
+        """Prints a warning to standard error, which shares the screen with this view."""
+        warning = f"Warning: {text}"
+        note(warning)
+        self._printed_lines += len(self._wrapped(warning))
+
+    def free_lines(self, remarks: Iterable[str]) -> int:
+        """Returns how many more lines fit on the screen, if some `remarks` and the shell's prompt follow them."""
+        following = sum(len(self._wrapped(remark, hanging=2)) for remark in remarks) + 1
+        return self._console.height - self._printed_lines - following
 
     def fields(self, fields: Sequence[tuple[str, str]]) -> None:
         """Prints name and value pairs as aligned lines, skipping empty values."""

@@ -9,15 +9,15 @@ from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.console.text.display import time_words
 
-_MAX_ROWS: Final = 20
+_MAX_ROWS: Final = 5
 """The maximum number of pods that are listed on a terminal."""
 
 
-async def print_evictions(session: Session, view: View, quotas: Iterable[RawAnyQuota]) -> None:
-    """Prints the upcoming evictions under these Quotas and AppliedQuotas, if there are any. Raises KubeError."""
+async def print_evictions(session: Session, view: View, quotas: Iterable[RawAnyQuota]) -> bool:
+    """Prints the upcoming evictions under some quotas, and reports whether there are any. Raises KubeError."""
     evictions = await read_evictions(session, quotas)
     if not evictions.pods:
-        return
+        return False
     now = session.clock()
     listed = evictions.pods[:_MAX_ROWS] if view.is_terminal else evictions.pods
     rows = [
@@ -35,6 +35,7 @@ async def print_evictions(session: Session, view: View, quotas: Iterable[RawAnyQ
     (view.line if view.headers else note)(heading)
     view.narrowed(rows, keep=3)
     if not evictions.complete:
-        note("More pods have a notice. Choose a namespace with -n to see its pods.")
+        view.remark("More pods have a notice. Choose a namespace with -n to see its pods.")
     elif hidden := len(evictions.pods) - len(listed):
-        note(f"{hidden} more pods have a notice; -o wide shows all.")
+        view.remark(f"{hidden} more pods have a notice; -o wide shows all.")
+    return True

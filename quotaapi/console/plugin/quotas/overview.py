@@ -2,29 +2,26 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from copy import deepcopy
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.appliedquota import currency_of, with_currency
-from apis.garden.v1beta1.quotas.budget import budget_metrics, limited_metrics
+from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.garden.v1beta1.wire.usagereport import RawUsageRow
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
-from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.client.calls import ConsoleError, if_allowed, if_readable
 from quotaapi.console.client.team_roles import TEAM_ROLES
 from quotaapi.console.model.limits import is_shared
 from quotaapi.console.plugin.output.view import View, note
 from quotaapi.console.plugin.quotas.eviction_table import print_evictions
 from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota_list
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
-from quotaapi.console.plugin.quotas.tree import print_tree
-from quotaapi.console.plugin.refusals import mention_recent, print_urgent, read_recent
+from quotaapi.console.plugin.refusals import other_refusals, print_urgent, read_recent
 from quotaapi.console.plugin.scope import Choice, choice_words, chosen_quotas, warn_of_unread
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers import quota_reader
@@ -42,9 +39,8 @@ _CHOOSE_NAMESPACE: Final = "Choose a namespace with -n NAMESPACE."
 async def show(session: Session, view: View, only: Choice) -> None:
     """Prints any urgent refusals, and then the remaining quota of the session's namespace. Raises KubeError.
 
-    If there are Quota objects in that namespace, they are listed afterwards, together with their child
-    quotas. If the session covers all namespaces, or `only` selects specific quotas, just the list of quotas
-    is printed.
+    The quotas that the user manages there are listed afterwards. If the session covers all namespaces, or `only`
+    selects specific quotas, just the list of quotas is printed.
     """
     quotas = await chosen_quotas(session, only)
     listed = await if_allowed(quota_reader.listed_bindings(session, session.namespace))
@@ -57,25 +53,24 @@ async def show(session: Session, view: View, only: Choice) -> None:
         raise no_access("quotas", session)
     bindings = listed if listed and applied is not None else []
     for warning in binding_warnings(applied or (), bindings):
-        note(f"Warning: {warning}")
+        view.warn(warning)
     if only_lists_quotas:
         applied = None
     everything: list[RawAnyQuota] = [*(applied or ()), *(quotas or ())]
-    warn_of_unenforced(everything)
+    warn_of_unenforced(view, everything)
     summaries = await read_summaries(session, quotas or (), only_totals=only_lists_quotas and not only)
     trees = await read_trees(session, quotas or ()) if session.namespace else []
     own_teams = await _led_teams(session) if applied else []
     refusals = [] if only else await read_recent(session, [*_with_usage(summaries, trees), *(applied or ())])
     print_urgent(session, view, refusals)
     if applied:
-        await _print_namespaces(session, view, applied, bindings)
-    _print_stored(session, view, summaries, applied or ())
-    for tree in trees:
-        print_tree(view, tree)
-    await print_evictions(session, view, everything)
-    mention_recent(session, view, refusals, own_teams)
-    for team in own_teams:
-        view.remark(f"To see the whole team, use `--quota {team}` with top, refusals or report.")
+        await _print_namespaces(session, view, await _own_team_first(session, applied), bindings)
+    has_evictions = await print_evictions(session, view, everything)
+    managed = _not_yet_shown(summaries, () if only else trees, applied or ())
+    if managed and (applied or has_evictions):
+        view.remark("")
+    hints = [*other_refusals(session, refusals, own_teams), *_hints(trees, own_teams)]
+    print_quota_list(view, managed, first={tree.root.name for tree in trees}, hints=hints)
     await _explain_empty_output(session, only, everything)
 
 
@@ -96,17 +91,22 @@ def _with_usage(summaries: Iterable[QuotaSummary], trees: Iterable[Tree]) -> Ite
             yield from summary.applied or ()
 
 
-def _print_stored(
-    session: Session, view: View, summaries: Sequence[QuotaSummary], applied: Sequence[RawAppliedQuota]
-) -> None:
-    # A quota that applies only to its own namespace has been shown already.
+def _not_yet_shown(
+    stored: Sequence[QuotaSummary], trees: Iterable[Tree], applied: Iterable[RawAppliedQuota]
+) -> list[QuotaSummary]:
+    """Returns the stored quotas and their departments, without those that the remaining quota already covers."""
+    departments = (QuotaSummary(tree.root.quota, None, currency=tree.currency) for tree in trees)
+    by_name = {full_name(summary.quota): summary for summary in (*departments, *stored)}
     shown = set(map(quota_name_of, applied))
-    others = [
-        summary for summary in summaries if full_name(summary.quota) not in shown or len(summary.applied or ()) > 1
-    ]
-    if applied and others:
-        view.line(f"\nQuotas that are stored in {session.namespace}:")
-    print_quota_list(view, others)
+    return [summary for name, summary in by_name.items() if name not in shown or len(summary.applied or ()) > 1]
+
+
+def _hints(trees: Sequence[Tree], teams: Iterable[QuotaRef]) -> Iterator[str]:
+    if trees:
+        name = trees[0].root.name if len(trees) == 1 else "NAME"
+        yield f"For the tree of child quotas, run `kubectl quota show {name}`."
+    for team in teams:
+        yield f"For the whole team, add `--quota {team}` to top, refusals or report."
 
 
 async def _explain_empty_output(session: Session, only: Choice, quotas: Sequence[RawAnyQuota]) -> None:
@@ -156,7 +156,7 @@ def access_advice(session: Session) -> str:
     return _CHOOSE_NAMESPACE
 
 
-def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:
+def warn_of_unenforced(view: View, quotas: Iterable[RawAnyQuota]) -> None:
     """Warns about the Quotas and AppliedQuotas that a fault keeps from being enforced.
 
     Quotas with the same reason share a warning.
@@ -166,7 +166,7 @@ def warn_of_unenforced(quotas: Iterable[RawAnyQuota]) -> None:
         by_reason[reason].append(name)
     for reason, names in by_reason.items():
         subject = "the quota" if len(names) == 1 else "each of the quotas"
-        note(f"Warning: {subject} {some_names(names, _NAMED_QUOTAS)} {reason}.")
+        view.warn(f"{subject} {some_names(names, _NAMED_QUOTAS)} {reason}.")
 
 
 async def read_summaries(
@@ -198,22 +198,18 @@ async def _shared_quotas(session: Session) -> dict[QuotaRef, RawQuota]:
     usage = await if_allowed(read_usage(session, UsageQuery(BY_QUOTA)))
     if usage is None or usage.subject:
         return {}
-    rows = (row.body for row in usage.rows if "quota" in row.body and is_shared(row.body["quota"]))
-    return {QuotaRef.to(row["quota"]): _with_current_spending(row, usage.body["observedTime"]) for row in rows}
+    quotas = (row.body["quota"] for row in usage.rows if "quota" in row.body)
+    return {QuotaRef.to(quota): quota for quota in quotas if is_shared(quota)}
 
 
-def _with_current_spending(row: RawUsageRow, observed_time: str) -> RawQuota:
-    """Returns the Quota in a row of a UsageReport. Its stored status only has the spending up to its last change."""
-    quota = deepcopy(row["quota"])
-    stored = budget_metrics(quota, "status")
-    for limit in row["limits"]:
-        if "spent" in limit and (use := stored.get(limit["metric"])):
-            quota["status"]["budget"]["observedTime"] = observed_time
-            use["spent"] = limit["spent"]
-            use.pop("exhaustionTime", None)
-            if "exhaustionTime" in limit:
-                use["exhaustionTime"] = limit["exhaustionTime"]
-    return quota
+async def _own_team_first(session: Session, applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
+    """Puts child quotas before their parents. AppliedQuotas don't name a parent, but the usage report has the order."""
+    usage = None
+    if session.namespace and len(applied) > 1:
+        usage = await if_readable(read_usage(session, UsageQuery(namespace=session.namespace)))
+    parents_first = usage.rows[0].quotas if usage and usage.rows else ()
+    positions = {name: position for position, name in enumerate(parents_first)}
+    return sorted(applied, key=lambda quota: -positions.get(quota_name_of(quota), len(positions)))
 
 
 async def _print_namespaces(

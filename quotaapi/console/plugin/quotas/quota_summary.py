@@ -1,8 +1,9 @@
 """Prints the usage of an administrator's quotas: a table for a list of quotas, and bars for a single one."""
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from typing import Final
 
 from apis.garden.v1beta1.common.fields import Action, some_names
 from apis.garden.v1beta1.common.metric_names import COST
@@ -18,6 +19,9 @@ from quotaapi.console.plugin.output.view import Row, View
 from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.text.display import day_text, only_warns, terms_words
 from quotaapi.console.text.names import full_name, metric_word
+
+_MIN_ROWS: Final = 3
+"""The number of quotas that are listed even if the screen is already full."""
 
 
 @dataclass(frozen=True)
@@ -42,21 +46,27 @@ class QuotaSummary:
         return max(candidates, key=lambda limit: (limit.percent, limit.level == "over"), default=None)
 
 
-def print_quota_list(view: View, quotas: Sequence[QuotaSummary]) -> None:
-    """Prints one row for each quota, highest usage first.
+def print_quota_list(
+    view: View, quotas: Sequence[QuotaSummary], *, first: Container[str] = (), hints: Sequence[str] = ()
+) -> None:
+    """Prints one row for each quota, and then the `hints`. A terminal only gets the rows that fit on its screen.
 
-    With `-o wide`, it prints a row for each limit and budget instead.
+    The quotas that are named in `first` come first, and the others by their highest usage. With `-o wide`, it
+    prints a row for each limit and budget instead.
     """
-    if not quotas:
-        return
-    ordered = sorted(quotas, key=_fullest_first)
+    ordered = sorted(quotas, key=lambda summary: (full_name(summary.quota) not in first, _fullest_first(summary)))
+    remarks = [*_attention(quotas), *hints]
+    # The heading takes a line, and so does the number of hidden rows.
+    fitting = max(view.free_lines(remarks) - 2, _MIN_ROWS)
+    if view.is_terminal and len(ordered) > fitting + 1:
+        remarks.insert(0, f"Use -o wide to see {len(ordered) - fitting} more quotas.")
+        del ordered[fitting:]
     if view.wide:
         _print_limit_rows(view, ordered)
-    else:
-        rows = [_list_row(summary) for summary in ordered]
-        view.narrowed(_without_empty(rows, "Runs out"), keep=3)
-    for sentence in _attention(quotas):
-        view.remark(sentence)
+    elif ordered:
+        view.narrowed(_without_empty(list(map(_list_row, ordered)), "Runs out"), keep=3)
+    for remark in remarks:
+        view.remark(remark)
 
 
 def _without_empty(rows: Sequence[Row], column: str) -> Sequence[Row]:

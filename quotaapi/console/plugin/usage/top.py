@@ -88,7 +88,7 @@ async def _warn_of_unenforced(session: Session, only: Choice) -> None:
     quotas = cast("list[RawAnyQuota] | None", await if_allowed(chosen_quotas(session, only))) or []
     if session.namespace and not only:
         quotas += await quota_reader.listed_applied(session, session.namespace) or ()
-    warn_of_unenforced(quotas)
+    warn_of_unenforced(View(), quotas)
 
 
 def _tables(report: UsageReport, here: str) -> list[Ranking]:
