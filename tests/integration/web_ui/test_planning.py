@@ -100,7 +100,7 @@ def test_one_click_ranks_the_teams_by_their_unused_gpus(site) -> None:
     page.press("Find unused quota")
 
     assert [(row["Quota"], row["Average"], row["Limit"], row["Unused"]) for row in page.rows()[:5]] == [
-        ("company/lab", "11.5", "64", "42.5"),
+        ("company/lab", "8.55", "64", "45.45"),
         ("lab/idle", "0", "5", "5"),
         ("lab/restored", "1", "4", "3"),
         ("lab/busy", "6", "8", "2"),

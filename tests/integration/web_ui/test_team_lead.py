@@ -85,7 +85,7 @@ def test_each_figure_says_whose_spending_it_is(site, user: str) -> None:
         ("view@vision-prod", "vision-prod", []),
         (LEAD, "vision-dev", ["58,685.00"]),
         (ADMIN, "vision-dev", ["58,685.00"]),
-        ("view@speech", "speech", ["59,000.00"]),
+        ("view@speech", "speech", []),
     ],
 )
 def test_no_chart_mixes_a_namespace_with_its_team(site, user: str, namespace: str, last_point: list[str]) -> None:

@@ -81,13 +81,15 @@ async def detail(visit: Visit) -> Screen:
         column for column in charged_columns(rows, visit.currency, show_namespace=False) if column.key != "expires"
     ]
     quotas = headroom_of(applied, cluster.binding).quotas
+    is_countable = object_reader.OTHER_CLAIMS.noun not in found.cut
     return Screen(
         "cluster",
         cluster=cluster,
         shoot=shoot,
         workers=[worker for _, worker in workers_of(shoot or {})],
         by_budget=shoot is not None and expires_by_budget(annotations_of(shoot)),
-        comparisons=compared(cluster, inside, visit.currency),
+        comparisons=compared(cluster, inside if is_countable else (), visit.currency),
+        is_countable=is_countable,
         objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
         quotas=quotas,
         readable=[key for key in map(quota_of, quotas) if await visit.may("list", "quotas", key.namespace)],

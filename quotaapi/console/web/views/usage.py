@@ -154,7 +154,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         namespace=namespace,
         quotas=applied,
         in_use=present.total if present else None,
-        budget_charts=await budget_charts.of_budgets(visit, budgets, namespace),
+        budget_charts=await budget_charts.of_budgets(visit, budgets),
         refusals=await enforcement.refusals(visit, RefusalQuery(namespace=namespace)),
         evictions=await enforcement.evictions(visit, applied, namespace=False),
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
