@@ -235,7 +235,8 @@ def _add_bill_flags(report: CommandParser) -> None:
     add(
         "--unused",
         metavar="METRIC",
-        help="rank quotas by how much of their limit for a metric, such as gpu, they left unused",
+        help="rank quotas by how much of their limit for a metric, such as gpu, they left unused, "
+        "by default in the last 30 days",
     )
     add("--currency", type=_currency, metavar="CODE", help="the currency for -o focus, if the server has none")
 

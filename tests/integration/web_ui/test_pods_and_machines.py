@@ -1,5 +1,6 @@
 """Tests the bill of a company that, like the demo's, has many pods and a few machines. They ran for ten hours."""
 
+import csv
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -96,3 +97,15 @@ def test_the_web_ui_offers_no_unused_quota_that_is_all_zeros(site) -> None:
 def test_a_credit_keeps_its_amount_in_the_bill_by_department(site, capsys) -> None:
     assert "-153.98" in [row["Cost"] for row in Reader(site.url, ADMIN, "/bill?by=label:department").rows()]
     assert ["sales", "-153.98"] in [row[:2] for row in report(site, capsys, "--by=label:department")]
+
+
+def test_an_export_names_the_hardware_of_machines_apart_from_that_of_pods(site, capsys) -> None:
+    def exported(*flags: str) -> list[dict[str, str]]:
+        return list(csv.DictReader(line for (line,) in report(site, capsys, "-o", "csv", *flags)))
+
+    trial = next(row for row in exported() if row["namespace"] == "trial")
+
+    assert (trial["machine cpu hours"], trial["requests.cpu hours"]) == ("20", "10")
+    assert "exclusive machine cpu hours" in exported("--by=quota")[0]
+    assert exported("--unused=machine-cpu")[0]["average machine cpu"] == "2.00"
+    assert exported("--unused=cpu")[0]["average requests.cpu"] == "40.00"

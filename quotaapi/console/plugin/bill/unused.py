@@ -6,6 +6,7 @@ from typing import Final
 from apis.garden.v1beta1.common.metric_names import MACHINE_METRICS, counts_as
 from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.exports.bill_export import exported_name
 from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.plugin.bill.report import amount_text
 from quotaapi.console.plugin.output.view import Row, note
@@ -17,7 +18,7 @@ _OF_MACHINES: Final = "machine-"
 """The prefix that chooses the machines of Shoots, as in `machine-cpu`. A plain `cpu` prefers the requests of pods."""
 
 
-async def unused_rows(session: Session, bills: Sequence[Bill], word: str) -> list[Row]:
+async def unused_rows(session: Session, bills: Sequence[Bill], word: str, *, for_export: bool) -> list[Row]:
     """Returns a row for each quota that limits the metric `word`. Raises ConsoleError if there is none."""
     wanted = metric_named(word.removeprefix(_OF_MACHINES))
     only_machines = word.startswith(_OF_MACHINES)
@@ -39,10 +40,11 @@ async def unused_rows(session: Session, bills: Sequence[Bill], word: str) -> lis
     if others := [_argument(name) for name in similar if name != metric]:
         note(f"This shows {_argument(metric)}. There are also limits for {', '.join(others)}.")
     quotas = {name: use for part in found if part.metric == metric for name, use in part.quotas.items()}
+    noun = exported_name(metric) if for_export else metric_noun(metric, similar)
     return [
         {
             "Quota": name,
-            f"Average {metric_noun(metric, similar)} {unit.name}".rstrip(): amount_text(use.average, unit),
+            f"Average {noun} {unit.name}".rstrip(): amount_text(use.average, unit),
             "Limit": amount_text(use.limit, unit),
             "Unused": amount_text(use.unused, unit),
         }
