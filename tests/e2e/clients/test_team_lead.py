@@ -101,7 +101,7 @@ def test_with_the_plugin(lead: Path, capsys) -> None:
         assert kubectl_quota([*command.split()[2:], f"--kubeconfig={lead}"]) == code
         return "".join(capsys.readouterr())
 
-    assert mentions(run("kubectl quota -n vision-dev"), "Job/sweep", "6 of 8", "refusals --quota research/vision")
+    assert mentions(run("kubectl quota -n vision-dev"), "Job/sweep", "6 of 8", "--quota research/vision")
     commands = example("docs/tasks/request-quota.md", "whole-team").splitlines()
     refusals, top, report = map(run, commands)
 

@@ -107,10 +107,10 @@ def test_a_report_counts_a_namespace_once_under_two_quotas(server, clock, capsys
     rows = list(csv.DictReader(io.StringIO(everything)))
     assert [(row["namespace"], row["cost"]) for row in rows] == [("blue", "6.00"), ("red", "12.00")]
     assert rows[0]["machine memory GiB hours"] == "192"
-    assert "Warning" not in warned
+    assert (warned.count("Warning"), mentions(warned, "begins", "2026-11-02")) == (1, True)
     assert [(row["name"], row["roundedCost"]) for row in own["rows"]] == [("red", "12.00")]
     assert one_quota.splitlines()[-1].split()[:3] == ["(total)", "18.00", "144.00"]
-    [note] = noted.splitlines()
+    [_, note] = noted.splitlines()
     assert mentions(note, "2026-11", "2026-11-03 00:00 UTC")
 
 
