@@ -24,13 +24,14 @@ quota as enforced.
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
 from operator import itemgetter
 from typing import Final, TypeVar, cast
 
 from apis.garden.v1beta1.common.metric_names import COST, is_fixed_name
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import is_evicting, limited_metrics
-from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.kubernetes.namespaces import NAME_LABEL
@@ -53,14 +54,44 @@ _NO_NAMESPACE: Final = LabelSelector.of_object({"matchLabels": {NAME_LABEL: ""}}
 
 
 @valueclass
+class QuotaMetrics:
+    """The fields of a quota that decide which metrics the meter charges.
+
+    `built_in` and `custom` are the canonical names in its limits and its budget. `selects` says if it has a selector.
+    """
+
+    built_in: frozenset[str]
+    custom: frozenset[str]
+    selects: bool
+    parent: QuotaRef | None
+    created: str
+
+    @property
+    def names(self) -> frozenset[str]:
+        return self.built_in | self.custom
+
+
+def parse_metrics(quota: Object) -> QuotaMetrics:
+    """Extracts the names of the metrics from a Quota or an AppliedQuota, without parsing its selector."""
+    names = frozenset(limited_metrics(quota["spec"]))
+    built_in = frozenset(filter(is_fixed_name, names))
+    return QuotaMetrics(
+        built_in=built_in,
+        custom=names - built_in,
+        selects=selector_of(quota) is not None,
+        parent=parent_of(quota),
+        created=quota["metadata"].get("creationTimestamp", ""),
+    )
+
+
+@valueclass
 class Quota:
     """The fields of a quota that the meter keeps in memory."""
 
-    metrics: frozenset[str]
+    metrics: QuotaMetrics
     selector: LabelSelector | None
     is_shared: bool
     parent: QuotaRef | None
-    created: str
     evicts: bool
     limits_cost: bool = False
     """Whether it has a limit on the hourly cost. A budget doesn't count."""
@@ -75,11 +106,10 @@ def parse_quota(obj: Object) -> Quota:
     spec = quota["spec"]
     selector = spec.get("namespaceSelector")
     return Quota(
-        metrics=frozenset(limited_metrics(spec)),
+        metrics=parse_metrics(obj),
         selector=None if selector is None else known_selector(selector) or _NO_NAMESPACE,
         is_shared=spec.get("scope") == "shared",
         parent=parent_of(quota),
-        created=quota["metadata"].get("creationTimestamp", ""),
         evicts=selector is not None and is_evicting(quota),
         limits_cost=COST in spec.get("metrics", {}),
     )
@@ -93,29 +123,28 @@ def known_selector(selector: ReadOnlyObject) -> LabelSelector | None:
         return None
 
 
-def limited_by(quotas: Mapping[Key, Quota]) -> frozenset[str]:
+def limited_by(quotas: Mapping[Key, QuotaMetrics]) -> frozenset[str]:
     """Returns the canonical names of the metrics that the meter must charge.
 
     Each of these metrics has a limit or a budget in some quota.
     """
     limited: set[str] = set()
     for root, branches in _trees(quotas):
-        limited |= root.metrics | _added(root, branches)
+        limited |= root.names | _added(root, branches)
+        limited.update(*(quota.built_in for branch in branches for quota in branch))
     return frozenset(limited)
 
 
-def ignored_in(quotas: Mapping[Key, Quota]) -> frozenset[str]:
+def ignored_in(quotas: Mapping[Key, QuotaMetrics]) -> frozenset[str]:
     """Returns the metrics that a child quota limits, but that the meter doesn't charge.
 
     The meter leaves metrics out if the child quotas of one top-level quota name too many.
     """
-    named = {
-        metric for _, branches in _trees(quotas) for branch in branches for quota in branch for metric in quota.metrics
-    }
-    return frozenset(named - limited_by(quotas))
+    named = (quota.custom for _, branches in _trees(quotas) for branch in branches for quota in branch)
+    return frozenset[str]().union(*named) - limited_by(quotas)
 
 
-def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[list[Quota]]]]:
+def _trees(quotas: Mapping[Key, QuotaMetrics]) -> Iterator[tuple[QuotaMetrics, list[list[QuotaMetrics]]]]:
     """Yields each top-level quota that has a selector, together with its branches.
 
     A branch is one of the quota's children, followed by that child's descendants. Older quotas come first.
@@ -125,7 +154,7 @@ def _trees(quotas: Mapping[Key, Quota]) -> Iterator[tuple[Quota, list[list[Quota
         if parent := quotas[key].parent:
             children[parent].append(key)
     for key, root in quotas.items():
-        if root.selector is not None and root.parent is None:
+        if root.selects and root.parent is None:
             branches = (_branch(child, children) for child in children.get(key, ()))
             yield root, [[quotas[member] for member in branch] for branch in branches]
 
@@ -138,29 +167,26 @@ def _branch(top: Key, children: Mapping[tuple[str, str], list[Key]]) -> Iterator
         level = [child for parent in level for child in children.get(parent, ())]
 
 
-def _added(root: Quota, branches: Iterable[Sequence[Quota]]) -> set[str]:
-    """Returns the metrics that the descendants of the top-level quota `root` add to its own metrics.
+def _added(root: QuotaMetrics, branches: Iterable[Sequence[QuotaMetrics]]) -> set[str]:
+    """Returns the custom metrics that the descendants of the top-level quota `root` add to its own metrics.
 
     Each of the `branches` is a child of `root`, followed by that child's descendants. Names are accepted in
     the order that `_ranked` gives them, as long as they fit into the maximum.
-    Built-in names are always accepted.
     """
-    built_in: set[str] = set()
     added: set[str] = set()
     characters = 0
-    ranked = [entry for branch in branches for entry in _ranked(branch, root.metrics)]
+    # A branch can have thousands of names, but no more than this can be accepted.
+    ranked = [entry for branch in branches for entry in islice(_ranked(branch, root.custom), MAX_ADDED_NAMES)]
     for _, metric in sorted(ranked, key=itemgetter(0)):
         fits = len(added) < MAX_ADDED_NAMES and characters + len(metric) <= MAX_ADDED_CHARACTERS
-        if is_fixed_name(metric):
-            built_in.add(metric)
-        elif metric not in added and fits:
+        if metric not in added and fits:
             added.add(metric)
             characters += len(metric)
-    return built_in | added
+    return added
 
 
-def _ranked(branch: Sequence[Quota], known: Iterable[str]) -> Iterator[tuple[int, str]]:
-    """Yields a (rank, name) pair for each metric in a branch that isn't already in `known`.
+def _ranked(branch: Sequence[QuotaMetrics], known: Iterable[str]) -> Iterator[tuple[int, str]]:
+    """Yields a (rank, name) pair for each custom metric in a branch that isn't already in `known`.
 
     A branch is a child of a top-level quota, followed by that child's descendants. Names with a lower rank
     are accepted first. The child's own names have the rank 0. In its descendants, each further name increases
@@ -170,9 +196,9 @@ def _ranked(branch: Sequence[Quota], known: Iterable[str]) -> Iterator[tuple[int
     seen = set(known)
     rank = 0
     for quota in branch:
-        for metric in sorted(quota.metrics - seen):
-            if quota is not branch[0] and not is_fixed_name(metric):
+        for metric in sorted(quota.custom - seen):
+            if quota is not branch[0]:
                 # A short name still takes up one of the MAX_ADDED_NAMES.
                 rank += max(len(metric), MAX_ADDED_CHARACTERS // MAX_ADDED_NAMES)
             yield rank, metric
-        seen |= quota.metrics
+        seen |= quota.custom

@@ -6,7 +6,7 @@ All methods are called while a request is being handled, possibly several times.
 storage layer's Unavailable if they cannot answer, so a request that cannot be checked is refused.
 """
 
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence, Set
 from typing import Any, Protocol
 
 from admission.enforcement.metering import Metering
@@ -89,8 +89,8 @@ class NamespaceQuotas(Protocol):
 
 
 class QuotaTree(Protocol):
-    async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
-        """Returns the quotas whose `spec.parentRef` refers to this namespace and name. The result may be stale."""
+    async def children(self, *parents: QuotaRef) -> Sequence[QuotaView]:
+        """Returns the quotas whose `spec.parentRef` refers to one of `parents`. The result may be stale."""
 
     def share(self, quota: QuotaView) -> Share:
         """Returns a quota together with its approved increases and the namespaces that it selects.
@@ -98,10 +98,10 @@ class QuotaTree(Protocol):
         These may be stale.
         """
 
-    async def if_not_ready(self, quota: QuotaView) -> Object | None:
-        """Returns the stored Quota if its selector hasn't been applied yet, and None otherwise.
+    async def selected_by_unready(self, parent: QuotaRef, children: Set[str]) -> Mapping[str, Set[str]]:
+        """Returns the namespaces that each of `children` selects by their labels, unless that child is `Ready`.
 
-        The quota's `Ready` condition shows whether the selector has been applied.
+        Children are identified by their storage keys. The result is empty if the labels are unknown.
         """
 
     async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:

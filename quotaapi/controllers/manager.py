@@ -134,6 +134,7 @@ def _context(server: QuotaServer, fencing_token: Callable[[], FencingToken]) -> 
         reader=server.generic.storage.stack.reader,
         transactor=server.generic.storage.stack.transactor,
         evaluator=server.evaluator,
+        views=server.resolver.scans,
         stores=stores,
         fencing_token=fencing_token,
         run_write=server.generic.controller_writes.run,

@@ -47,7 +47,6 @@ from admission.plugins.warnings.when_spent import WhenSpentWarnings
 from admission.policy.expression import Runtime
 from admission.policy.plugin import ValidatingAdmissionPolicy
 from admission.policy.registration.configuration_source import MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS
-from admission.quota.model.view_cache import ViewCache
 from apis.group import GROUP
 from apis.meta import metrics
 from apis.meta.errors import StatusError
@@ -59,6 +58,8 @@ from quotaapi.apiserver.webhooks.plugins import MutatingAdmissionWebhook, Valida
 from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.current_usage import CurrentUsageReader
 from quotaapi.quotaserver.lookups import NewestRecords
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.quota_tree import QuotaTreeReader
 from quotaapi.quotaserver.resource_quotas import ClusterResourceQuotas
 
 _log = logging.getLogger(__name__)
@@ -116,6 +117,7 @@ def build_plugins(
     config: QuotaConfig,
     server: Server,
     newest: NewestRecords,
+    resolver: SelectionResolver,
     metered: MeteredClusters,
     resource_quotas: ClusterResourceQuotas | None,
 ) -> AdmissionPlugins:
@@ -155,7 +157,7 @@ def build_plugins(
     )
     for_clients = [
         MeterExpressions(metered),
-        *_clients_only(config, server, newest, metered),
+        *_clients_only(config, server, newest, resolver, metered),
         *validating,
         *_enabled(config, limits),
     ]
@@ -167,12 +169,13 @@ def build_plugins(
 
 
 def _clients_only(
-    config: QuotaConfig, server: Server, newest: NewestRecords, metered: MeteredClusters
+    config: QuotaConfig, server: Server, newest: NewestRecords, resolver: SelectionResolver, metered: MeteredClusters
 ) -> list[ValidatingPlugin]:
     """Returns the validating plugins that do not apply to controllers."""
     access = server.serving.access
     stack = server.storage.stack
-    usage = CurrentUsageReader(stack.reader, stack.transactor, metered, ViewCache(), server.clock)
+    usage = CurrentUsageReader(stack.reader, stack.transactor, metered, resolver.scans, server.clock)
+    tree = QuotaTreeReader(stack.reader, stack.transactor, resolver, server.sources.namespaces)
     return _enabled(
         config,
         ClusterLifecycle(access.references, metered),
@@ -181,9 +184,9 @@ def _clients_only(
         ProtectedFinalizers(config.protected_finalizers, access.references),
         QuotaRequests(newest, access.references, server.clock),
         NamespaceSelectors(access.references),
-        EvictionRights(newest, access.references),
-        ChildQuotas(newest, metered, access.references),
-        QuotaRemovalWarnings(newest),
+        EvictionRights(tree, access.references),
+        ChildQuotas(tree, metered, access.references),
+        QuotaRemovalWarnings(tree),
         PriceChangeWarnings(newest, metered, access.references, config.currency),
         ExceededLimitWarnings(usage, metered, access.references, config.currency),
     )

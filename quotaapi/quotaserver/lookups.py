@@ -8,7 +8,6 @@ from admission.interface import FinalAdmission, ObjectWrite
 from admission.parsed_records import ParsedRecords
 from admission.plugins.lookups import SHOOTS
 from admission.quota.model.charge_targets import usage_key
-from admission.quota.model.division_sums import Share
 from admission.quota.model.grants import granted_lifetime
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import BindingView, QuotaLifetime, QuotaView, lifetime_of, quota_keys
@@ -18,16 +17,13 @@ from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.metering.claim_owners import Owner
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER
-from apis.garden.v1beta1.quotas.quota import PARENT_INDEX, QUOTA
-from apis.garden.v1beta1.quotas.quota_fields import READY, Scope
+from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.register import BY_KIND, CLOUD_PROFILE, METER, QUOTA_CLAIM, SHOOT_LIMIT_RANGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Committed, Unavailable
 from apis.meta.storage.transactor import Transactor
-from apis.meta.unstructured import is_condition_true
 from apis.meta.values import Object
 from quotaapi.apiserver.offload import in_parts
-from quotaapi.quotaserver.shares import read_share
 from storage.interface import ListOptions, Reader, StorageError
 
 _SAMPLED_BINDINGS = 100
@@ -95,25 +91,12 @@ class NewestRecords:
         found = await self._transactor.newest(keys)
         return [self._views.quota(snapshot.record) for snapshot in found.values() if snapshot.record]
 
-    async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
-        await CacheReferenceIndex(self._reader).catch_up()
-        records = self._reader.by_index(QUOTA.plural, PARENT_INDEX, f"{namespace}/{name}")
-        return [self._views.quota(record) for record in records]
-
-    def share(self, quota: QuotaView) -> Share:
-        return read_share(self._reader, self._views, quota)
-
     async def claims(self) -> AsyncIterator[Object]:
         if (records := self._reader.cached(resource_prefix(QUOTA_CLAIM.plural))) is None:
             raise Unavailable("the watch cache has not been loaded")
         async for some in in_parts(records):
             for record in some:
                 yield record.object()
-
-    async def if_not_ready(self, quota: QuotaView) -> Object | None:
-        record = await self._newest(quota.key)
-        obj = None if record is None else record.object()
-        return None if is_condition_true(obj, READY) else obj
 
     async def exists(self, owner: Owner) -> bool:
         def is_owner(record: Record | None) -> bool:

@@ -13,6 +13,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from apis.meta.storage.transactor import Transactor
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.quotaserver.scan_cache import ScanCache
 from storage.interface import Facts, ListOptions, Reader, StorageError
 
 
@@ -28,12 +29,14 @@ class SelectionResolver:
         transactor: Transactor,
         namespaces: NamespaceSource,
         views: ViewCache,
+        scans: ScanCache,
         billing_labels: Sequence[str] = (),
     ) -> None:
         self._reader = reader
         self._transactor = transactor
         self._namespaces = namespaces
         self._views = views
+        self.scans = scans
         self._billing_labels = billing_labels
         self._selectors = Selectors(None, (), billing_labels)
 
@@ -73,7 +76,8 @@ class SelectionResolver:
             version = marker.resource_version if marker is not None else None
             options = ListOptions(version, predicate=_has_selector)
             quotas = await self._list(resource_prefix(QUOTA.plural), options)
-            self._selectors = Selectors(marker, quotas, self._billing_labels)
+            if marker != self._selectors.marker:  # Another request may have waited for the same list.
+                self._selectors = Selectors(marker, self.scans.selectors(quotas), self._billing_labels)
         return self._selectors
 
     async def _stored(self, namespace: str) -> Selection | None:

@@ -19,7 +19,8 @@ from admission.quota.ledgers.spending_ledgers import total_spending
 from admission.quota.model.budget_status import budget_status
 from admission.quota.model.charge_targets import usage_name
 from admission.quota.model.spending import millis_of
-from admission.quota.model.views import BindingView, QuotaView, binding_view, quota_view
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import BindingView, QuotaView, binding_view
 from apis.garden.storage_keys import IDLE_SPENDING, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.fields import NO_LIMITS, Action, action_of, enforced_condition, quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
@@ -127,21 +128,22 @@ _LEFT_OUT = metrics.sampled(
 )
 
 
-def quota_metrics(reader: Reader, max_series: int, clock: Callable[[], datetime]) -> Iterator[Metric]:
+def quota_metrics(reader: Reader, scans: ViewCache, max_series: int, clock: Callable[[], datetime]) -> Iterator[Metric]:
     """Returns the Prometheus metrics for the quotas that are currently cached.
 
-    The iterator decodes the quotas lazily, and may be consumed in another thread. `max_series` is the maximum number
+    The iterator decodes the statuses lazily, and may be consumed in another thread. `max_series` is the maximum number
     of series for the limits and budgets of the child quotas in one namespace.
     """
     quotas = reader.cached(resource_prefix(QUOTA.plural)) or ()
     usages = [*(reader.cached(IDLE_SPENDING) or ()), *(reader.cached(resource_prefix(QUOTA_USAGE.plural)) or ())]
     bindings = [reader.cached(resource_prefix(plural)) or () for plural in BINDING_PLURALS.values()]
-    names = [QuotaRef.of_key(record.key) for record in quotas]
+    views = [scans.quota(record) for record in quotas]
+    names = [view.ref for view in views]
     requests = {name: reader.by_index(QUOTA_REQUEST.plural, "pendingQuota", str(name)) for name in names}
     evictions = {name: reader.by_index(QUOTA_CLAIM.plural, EVICTION_INDEX, str(name)) for name in names}
     return chain(
-        _families(quotas, usages, bindings, max_series, clock()),
-        _omitting(quotas, bindings),
+        _families(quotas, views, usages, bindings, max_series, clock()),
+        _omitting(views, bindings),
         _pending(requests, evictions),
         _decisions(reader.cached(resource_prefix(QUOTA_REQUEST.plural)) or (), requests, clock()),
     )
@@ -173,8 +175,8 @@ def _pending(requests: _ByQuota, evictions: _ByQuota) -> Iterator[Metric]:
         yield declared.by(dict(counts.items()))
 
 
-def _omitting(quotas: Sequence[Record], bindings: Sequence[Sequence[Record]]) -> Iterator[Metric]:
-    totals = {record.key for record in quotas if is_total(quota_view(record.key, record.object()))}
+def _omitting(quotas: Sequence[QuotaView], bindings: Sequence[Sequence[Record]]) -> Iterator[Metric]:
+    totals = {quota.key for quota in quotas if is_total(quota)}
     by_secret: dict[tuple[str, str], list[BindingView]] = {}
     for binding in map(binding_view, chain(*bindings)):
         by_secret.setdefault(binding.secret, []).append(binding)
@@ -188,6 +190,7 @@ def _omitting(quotas: Sequence[Record], bindings: Sequence[Sequence[Record]]) ->
 
 def _families(
     quotas: Sequence[Record],
+    views: Sequence[QuotaView],
     usages: Sequence[Record],
     bindings: Sequence[Sequence[Record]],
     max_series: int,
@@ -197,7 +200,6 @@ def _families(
     ratios = {}
     ready = {}
     enforced = {}
-    views = []
     infos = {}
     periods = {}
     for record in quotas:
@@ -214,7 +216,6 @@ def _families(
         is_reported = has_selector or condition.get("status") == "False"
         if is_reported and condition.get("reason") != NO_LIMITS and action_of(obj) is Action.DENY:
             enforced[quota] = int(condition.get("status") == "True")
-        views.append(quota_view(record.key, obj))
         if obj["spec"].get("scope") != Scope.PROJECT:
             shared_statuses[quota] = obj.get("status") or {}
     left_out = _left_out(views, usages, max_series)

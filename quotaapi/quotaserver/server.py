@@ -49,6 +49,7 @@ from quotaapi.quotaserver.reports.registry import reports
 from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from quotaapi.quotaserver.restore_guard import GuardedClaimKind
+from quotaapi.quotaserver.scan_cache import ScanCache
 from quotaapi.quotaserver.startup import Startup
 from quotaapi.quotaserver.subresources.approval import approval
 from quotaapi.quotaserver.subresources.heartbeat import heartbeat
@@ -57,9 +58,6 @@ from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 
 _VIEWS_PER_QUOTA = 10
 """The number of cached records of each type, as a multiple of `--quota-cache-size`."""
-
-_REPORT_VIEWS = 10_000
-"""The size of the reports' cache for decoded quotas and namespace ledgers. A large cluster fills half of it."""
 
 _QUEUE_DEPTH = metrics.sampled(
     "workqueue_depth",
@@ -115,7 +113,8 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     newest = NewestRecords(reader, transactor)
     resource_quotas = _resource_quotas(server)
     views = ViewCache(config.quota_cache_size * _VIEWS_PER_QUOTA)
-    resolver = SelectionResolver(reader, transactor, server.sources.namespaces, views, config.billing_labels)
+    scans = ScanCache(reader)
+    resolver = SelectionResolver(reader, transactor, server.sources.namespaces, views, scans, config.billing_labels)
     recorder = RefusalRecorder(reader, transactor, server.clock)
     startup = Startup(server.clock)
     dependencies = Dependencies(
@@ -133,10 +132,10 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
     evaluator = _evaluator(config, server, dependencies, views)
     quota = LimitRangeTracker(MeasuredAdmission("QuotaAdmission", evaluator), newest)
     metered = _metered_clusters(server, resolver)
-    plugins = build_plugins(config, server, newest, metered, resource_quotas)
+    plugins = build_plugins(config, server, newest, resolver, metered, resource_quotas)
     clients = server.registry.store_options(plugins.for_clients, quota)
     controllers = server.registry.store_options(plugins.for_controllers, quota, for_controllers=True)
-    sources = _report_sources(config, server, metered, dependencies)
+    sources = _report_sources(config, server, metered, scans, dependencies)
     computed = computed_kinds(
         clients[SHOOT.plural],
         newest,
@@ -162,7 +161,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator), HeartbeatCollector(reader, server.clock)],
         slow_metrics=lambda: chain(
-            quota_metrics(reader, config.max_child_quota_series, server.clock), recorder.metrics()
+            quota_metrics(reader, scans, config.max_child_quota_series, server.clock), recorder.metrics()
         ),
         newest_time=partial(newest_time, reader),
         routine_subresources=("status", "heartbeat"),
@@ -194,11 +193,9 @@ def _evaluator(config: QuotaConfig, server: Server, dependencies: Dependencies, 
 
 
 def _report_sources(
-    config: QuotaConfig, server: Server, metered: MeteredClusterReader, dependencies: Dependencies
+    config: QuotaConfig, server: Server, metered: MeteredClusterReader, views: ScanCache, dependencies: Dependencies
 ) -> ReportSources:
     stack = server.storage.stack
-    # Don't share admission's cache, because a report on all namespaces would evict everything from it.
-    views = ViewCache(_REPORT_VIEWS)
     return ReportSources(
         reader=stack.reader,
         transactor=stack.transactor,

@@ -14,7 +14,7 @@ If several children are created at the same time, they might all pass the check 
 The newest children then select no namespaces (`admission.quota.model.division`).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import islice
 from typing import Final
@@ -79,8 +79,8 @@ class ChildQuotas:
                 _check_stands_alone(attributes, obj)
             attributes.warnings.extend(await self._effects_of_move(obj, attributes.old))
         if quota.scope is Scope.SHARED:
-            children = await self._tree.children(quota.namespace, quota.name)
-            sums = division_sums(self._tree.share(quota), [await self._share(child) for child in children])
+            children = await self._shares(quota.ref, await self._tree.children(quota.ref))
+            sums = division_sums(self._tree.share(quota), children)
             attributes.warnings.extend(_warnings(quota, sums))
 
     async def _effects_of_move(self, new: Object, old: Object) -> list[str]:
@@ -110,8 +110,10 @@ class ChildQuotas:
                 "project for several namespaces"
             )
         if (parent := await self._parent(parent_name)) is not None:
-            unsettled = obj if changes_selection(obj, attributes.old) else None
-            share = await self._share(child, unsettled)
+            (share,) = await self._shares(parent_name, [child])
+            if not child.scope.has_total and changes_selection(obj, attributes.old):
+                selected = await self._clusters.selected_by(obj)
+                share = share if selected is None else replace(share, namespaces=selected.keys())
             sums = division_sums(parent, [*siblings, share])
             attributes.warnings.extend(_warnings(parent.quota, sums))
         elif attributes.old is None:
@@ -137,7 +139,7 @@ class ChildQuotas:
         if (parent := await self._parent(parent_name)) is None:
             return
         siblings = await self._siblings(found[0], parent_name)
-        before = await self._share(found[0])
+        (before,) = await self._shares(parent_name, found)
         grants = {**before.grants, f"{attributes.namespace}/{attributes.name}": grant}
         old_sums = division_sums(parent, [*siblings, before])
         new_sums = division_sums(parent, [*siblings, replace(before, grants=grants)])
@@ -145,31 +147,25 @@ class ChildQuotas:
         warnings = _warnings(parent.quota, raised)
         attributes.warnings.extend(f"with this grant, {warning}" for warning in warnings)
 
-    async def _share(self, quota: QuotaView, unsettled: Object | None = None) -> Share:
-        """Returns the data that is needed to add up child quotas.
-
-        It consists of a quota, its approved increases and its namespaces.
+    async def _shares(self, parent: QuotaRef, children: Sequence[QuotaView]) -> list[Share]:
+        """Returns some children of `parent`, each with its approved increases and its namespaces.
 
         The namespaces normally come from stored records. But it takes a moment to update those records after
         a selector has changed, and tools often apply several children at once. So while a selector is new,
         the namespaces are found by their labels instead.
-
-        If the current request sets the selector, pass the new Quota as `unsettled`.
         """
-        share = self._tree.share(quota)
-        if quota.scope.has_total:
-            return share
-        unsettled = unsettled or await self._tree.if_not_ready(quota)
-        selected = None if unsettled is None else await self._clusters.selected_by(unsettled)
-        return share if selected is None else replace(share, namespaces=selected.keys())
+        per_namespace = {child.key for child in children if not child.scope.has_total}
+        selected = await self._tree.selected_by_unready(parent, per_namespace)
+        shares = map(self._tree.share, children)
+        return [replace(share, namespaces=selected.get(share.quota.key, share.namespaces)) for share in shares]
 
     async def _parent(self, name: QuotaRef) -> Share | None:
         found = await self._tree.quotas([name.key])
         return self._tree.share(found[0]) if found and found[0].scope is Scope.SHARED else None
 
     async def _siblings(self, child: QuotaView, parent: QuotaRef) -> list[Share]:
-        children = await self._tree.children(*parent)
-        return [await self._share(other) for other in children if other.key != child.key]
+        children = await self._tree.children(parent)
+        return await self._shares(parent, [other for other in children if other.key != child.key])
 
     async def _may_divide(self, user: UserInfo, quota: QuotaRef) -> bool:
         return await self._rights.may(user, DIVIDE, QUOTA.group, QUOTA.plural, *quota)

@@ -19,6 +19,7 @@ from admission.attributes import Attributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import QuotaTree
 from admission.quota.model.views import QuotaView
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import EVICT, WhenSpent, declared_when_spent
 from apis.garden.v1beta1.quotas.quota import QUOTA, changes_selection, is_moved
 from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
@@ -45,7 +46,7 @@ class EvictionRights:
         if quota is None or quota["spec"] == at(attributes.old, "spec"):
             return
         user = go_quote(attributes.user.name)
-        own = attributes.namespace, attributes.name
+        own = QuotaRef(attributes.namespace, attributes.name)
         evicts = declared_when_spent(quota) is WhenSpent.EVICT
         if evicts and not await self._may_evict(attributes, *own):
             raise attributes.forbidden(
@@ -56,7 +57,7 @@ class EvictionRights:
         if not changes_selection(quota, attributes.old):
             return
         field = "parentRef" if is_moved(quota, attributes.old) else "namespaceSelector"
-        async for descendant in self._evicting_descendants(*own):
+        async for descendant in self._evicting_descendants(own):
             if not await self._may_evict(attributes, descendant.namespace, descendant.name):
                 raise attributes.forbidden(
                     f"User {user} cannot set spec.{field}: it also applies to a "
@@ -68,11 +69,11 @@ class EvictionRights:
         user = attributes.user
         return await self._rights.may(user, EVICT, QUOTA.group, QUOTA.plural, namespace, name)
 
-    async def _evicting_descendants(
-        self, namespace: str, name: str, levels: int = MAX_DEPTH - 1
-    ) -> AsyncIterator[QuotaView]:
-        for child in await self._tree.children(namespace, name) if levels else ():
-            if child.budget and child.budget.declared_when_spent is WhenSpent.EVICT:
-                yield child
-            async for below in self._evicting_descendants(child.namespace, child.name, levels - 1):
-                yield below
+    async def _evicting_descendants(self, quota: QuotaRef) -> AsyncIterator[QuotaView]:
+        parents = [quota]
+        for _ in range(1, MAX_DEPTH):
+            children = await self._tree.children(*parents) if parents else ()
+            for child in children:
+                if child.budget and child.budget.declared_when_spent is WhenSpent.EVICT:
+                    yield child
+            parents = [child.ref for child in children]

@@ -11,6 +11,7 @@ from admission.attributes import Attributes, CreateAttributes
 from admission.plugins.lookups import QuotaTree
 from admission.quota.model.views import QuotaView, budget_of
 from admission.quota.write_rules.protection import describe_users
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.meta.abridging import some_of
@@ -40,7 +41,7 @@ class QuotaRemovalWarnings:
         name = f"{attributes.namespace}/{attributes.name}"
         is_deleted = attributes.obj is None
         if is_deleted and old["spec"]["scope"] == Scope.SHARED:
-            children = await self._tree.children(attributes.namespace, attributes.name)
+            children = await self._tree.children(QuotaRef(attributes.namespace, attributes.name))
             if children:
                 attributes.warnings.append(_children_warning(name, children))
         if metrics := _removed_budgets(old, attributes.obj):

@@ -42,7 +42,6 @@ class QuotaLedger(SpendingLedger):
         self._view = view
         super().__init__(key, record, total_spending(record.header, view.uid, now_millis), view.uid, now_millis)
         self._quota = record
-        self._views = views
         self._dependencies = dependencies
 
     def writes(self) -> Sequence[Write]:
@@ -51,7 +50,6 @@ class QuotaLedger(SpendingLedger):
         spending = self.spending
         fill_status(obj, obj.get("status"), view, self.grants, spending, self._dependencies.clock)
         body = encode_body(obj)
-        self._views.wrote(body, view)
         return [Put(self.key, body, total_header(spending, view, self.grants, self._header.base))]
 
 

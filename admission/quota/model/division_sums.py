@@ -17,8 +17,7 @@ from collections import Counter
 from collections.abc import Sequence, Set
 from dataclasses import dataclass, field
 
-from admission.quota.model.grants import granted_budget, granted_limits
-from admission.quota.model.usage import QuotaLimit
+from admission.quota.model.usage import QuotaLimit, decode
 from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.storage.record import Grants
@@ -53,14 +52,6 @@ class DivisionSum:
     given: int
 
     @property
-    def key(self) -> tuple[str, Period | None]:
-        """The canonical metric and the period.
-
-        A child's amount only counts towards its parent's if both have the same key.
-        """
-        return self.declared.metric, self.period
-
-    @property
     def overcommitted(self) -> int:
         """The amount by which the children together exceed the parent's total, or 0 if they don't."""
         return max(0, self.given - self.total)
@@ -72,30 +63,45 @@ def division_sums(parent: Share, children: Sequence[Share]) -> list[DivisionSum]
     The result has one entry for each of the parent's limits, followed by one for each metric in the parent's
     budget.
     """
-    given = Counter[tuple[str, Period | None]]()
-    for child in children:
-        given.update({amount.key: amount.total for amount in division_sums(child, ())})
     quota = parent.quota
-    copies = 1 if quota.scope.has_total else len(parent.namespaces)
-    sums = []
-    for declared, raised, period in _with_grants(quota, _effective_grants(parent)):
-        granted = raised.nanos - declared.nanos
-        total = declared.nanos * copies + granted
-        sums.append(DivisionSum(declared, period, total, granted, given[declared.metric, period]))
+    sums = _sums(parent, children, None)
+    if quota.budget is not None:
+        sums += _sums(parent, children, quota.budget.period)
     return sums
 
 
-def _effective_grants(share: Share) -> Grants:
-    if share.quota.scope.has_total:
-        return share.grants
-    return {request: grant for request, grant in share.grants.items() if request.partition("/")[0] in share.namespaces}
+def _sums(parent: Share, children: Sequence[Share], period: Period | None) -> list[DivisionSum]:
+    """Returns the sums of the budgets with this period, or those of the limits if it is None."""
+    limits = _declared(parent.quota, period)
+    given = {limit.metric: 0 for limit in limits}
+    for child in children:
+        copies = _copies(child)
+        granted = _granted(child, period)
+        for limit in _declared(child.quota, period):
+            if limit.metric in given:
+                given[limit.metric] += limit.nanos * copies + granted.get(limit.metric, 0)
+    granted = _granted(parent, period)
+    sums = []
+    for limit in limits:
+        total = limit.nanos * _copies(parent) + granted[limit.metric]
+        sums.append(DivisionSum(limit, period, total, granted[limit.metric], given[limit.metric]))
+    return sums
 
 
-def _with_grants(quota: QuotaView, grants: Grants) -> list[tuple[QuotaLimit[int], QuotaLimit[int], Period | None]]:
-    """Returns three values for each limit and budget: the declared amount, the amount with grants, and the period."""
-    limits = zip(quota.limits, granted_limits(quota.limits, grants), strict=True)
-    found: list[tuple[QuotaLimit[int], QuotaLimit[int], Period | None]] = [(*pair, None) for pair in limits]
-    if quota.budget is not None and (raised := granted_budget(quota.budget, grants)) is not None:
-        budgets = zip(quota.budget.limits, raised.limits, strict=True)
-        found += [(*pair, quota.budget.period) for pair in budgets]
-    return found
+def _declared(quota: QuotaView, period: Period | None) -> Sequence[QuotaLimit[int]]:
+    if period is None:
+        return quota.limits
+    return quota.budget.limits if quota.budget is not None and quota.budget.period is period else ()
+
+
+def _copies(share: Share) -> int:
+    return 1 if share.quota.scope.has_total else len(share.namespaces)
+
+
+def _granted(share: Share, period: Period | None) -> Counter[str]:
+    """Returns the nanos that grants add to each metric's budget, or to its limit if `period` is None."""
+    granted = Counter[str]()
+    for request, grant in share.grants.items():
+        if share.quota.scope.has_total or request.partition("/")[0] in share.namespaces:
+            granted.update(decode(grant.get("metrics" if period is None else "budget")))
+    return granted

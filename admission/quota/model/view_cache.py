@@ -9,18 +9,30 @@ from admission.parsed_records import bounded_cache
 from admission.quota.model.charge_targets import ChargeTargets, targets_of
 from admission.quota.model.selection import Selection
 from admission.quota.model.views import BindingView, QuotaView, binding_view, quota_view
+from apis.meta.storage.bases import encode_base
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
+from apis.meta.values import Object
 
 _MACHINE_TYPE_BYTES = 160
 """The number of bytes of memory that one name takes in a quota's set of machine types."""
 
 
+def spec_prefix(record: Record, obj: Object) -> bytes:
+    """Returns the start of a record's body, up to the end of its metadata and spec. `obj` is the decoded record.
+
+    Any body that starts with the result has the same metadata and spec. If the status doesn't come last, the result
+    is the whole body.
+    """
+    prefix = encode_base(obj).removesuffix(b"}")
+    return prefix if record.body.startswith(prefix) else record.body
+
+
 class ViewCache:
     """A cache of decoded records by storage key, with at most `size` entries for each type of record.
 
-    An entry is valid as long as the record's body is unchanged. Comparing revisions would not be enough,
-    because after an etcd restore the same revision can be assigned to different content.
+    An entry is valid as long as the record's body is unchanged, apart from a quota's status. Comparing revisions or
+    generations would not be enough, because after an etcd restore they can be assigned to different content.
     """
 
     def __init__(self, size: int = 1000) -> None:
@@ -31,19 +43,11 @@ class ViewCache:
 
     def quota(self, record: Record) -> QuotaView:
         found = self._quotas.get(record.key)
-        if found is None or found[0] != record.body:
-            found = record.body, quota_view(record.key, record.object())
+        if found is None or not record.body.startswith(found[0]):
+            obj = record.object()
+            found = spec_prefix(record, obj), quota_view(record.key, obj)
             self._quotas[record.key] = found
         return found[1]
-
-    def wrote(self, body: bytes, view: QuotaView) -> None:
-        """Caches a quota that is being written, so that it needn't be decoded again.
-
-        `body` is the encoded quota, and `view` is its decoded form.
-
-        Only call this if the write changes nothing but the quota's usage.
-        """
-        self._quotas[view.key] = (body, view)
 
     def binding(self, record: Record) -> BindingView:
         found = self._bindings.get(record.key)

@@ -94,7 +94,7 @@ async def dispose_of_idle_records(context: ControllerContext) -> None:
         usage_name(*QuotaRef.of_key(record.key)): record for record in context.cached(resource_prefix(QUOTA.plural))
     }
     ledgers = {record.key: record for record in context.cached(NAMESPACE_LEDGERS)}
-    views = context.evaluator.views
+    views = context.views
     by_namespace: dict[str, list[tuple[Record, str]]] = {}
     for idle in idle_records:
         quota = quotas.get(idle.key.rpartition("/")[2])

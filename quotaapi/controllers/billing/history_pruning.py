@@ -59,7 +59,6 @@ from apis.meta.encoding import codec
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Delete, Put, Transaction
-from apis.meta.unstructured import text_at
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import ALL, Controller, Watch
@@ -97,7 +96,7 @@ def deleted_quota_pruning(context: ControllerContext) -> Controller:
         listed = await context.reader.list(resource_prefix(QUOTA.plural), ListOptions())
         uids: set[str] = set()
         async for quotas in in_parts(listed.records):
-            uids.update(text_at(quota.object(), "metadata", "uid") for quota in quotas)
+            uids.update(context.views.quota(quota).uid for quota in quotas)
         async for page in read_pages(context.backend, RETIRED_SPENDING, revision=revision):
             await _remove(context, [record for record in page if _quota_uid(record) not in uids])
         return None

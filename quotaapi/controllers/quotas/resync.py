@@ -75,7 +75,7 @@ async def recount_and_repair(context: ControllerContext) -> bool:
 
 
 async def _recount(context: ControllerContext) -> Sequence[LedgerDiscrepancy]:
-    recount = Recount(context.evaluator.kinds, context.evaluator.views)
+    recount = Recount(context.evaluator.kinds, context.views)
     revision = await context.backend.current_revision()
     for prefix in (LEDGERS, f"{GROUP}/"):
         async for page in read_pages(context.backend, prefix, revision=revision):

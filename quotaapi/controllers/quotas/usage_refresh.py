@@ -61,4 +61,4 @@ async def ledger_and_quota(context: ControllerContext, key: str) -> tuple[Record
         quota = await context.get(quota_of(ledger.object()).key)
     if ledger is None or quota is None:
         return None
-    return ledger, context.evaluator.views.quota(quota)
+    return ledger, context.views.quota(quota)

@@ -9,6 +9,7 @@ from typing import Any, Final, Protocol, TypeVar
 from admission.interface import FencingToken
 from admission.quota.batching.write_rate import LEDGER_BURST_BYTES, LEDGER_BYTES_PER_SECOND
 from admission.quota.evaluator import QuotaEvaluator
+from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.change import Change
 from apis.garden.storage_keys import split_object_key
 from apis.meta.storage.record import Record
@@ -45,12 +46,15 @@ class ControllerContext:
     `fencing_token` returns the token, or raises StatusError if this replica isn't the leader.
 
     `stores` maps each plural resource name to its REST storage. These stores add the token automatically.
+
+    Decode records with `views`, so that going through many of them evicts nothing from the evaluator's cache.
     """
 
     backend: Backend
     reader: Reader
     transactor: Transactor
     evaluator: QuotaEvaluator
+    views: ViewCache
     stores: Mapping[str, Store]
     fencing_token: Callable[[], FencingToken]
     run_write: WriteRunner

@@ -86,7 +86,7 @@ async def update_deadlines(
 
     async def propose(record: Record, shoot: Object) -> Proposal:
         now = context.clock()
-        views = context.evaluator.views
+        views = context.views
         change = DeadlineChange(record, shoot, quotas, views, now=now, deadline=now + grace)
         return await propose_expiration(context, change)
 

@@ -92,7 +92,7 @@ class _Shortening:
         if (work := await context.get(key)) is not None:
             quota_key, binding_key = parse_pending_lifetime_key(key)
             quota = await context.get(quota_key)
-            lifetime = context.evaluator.views.quota(quota).lifetime if quota is not None else None
+            lifetime = context.views.quota(quota).lifetime if quota is not None else None
             if lifetime is not None:
                 bindings = {binding_key} if binding_key else await self._bindings(quota_key, work)
                 outliving = await self._outliving(bindings, lifetime, work)
@@ -154,7 +154,7 @@ class _Shortening:
         if await self._was_extended(record, work):
             return None, _leave_alone
         now = self._context.clock()
-        views = self._context.evaluator.views
+        views = self._context.views
         change = LifetimeChange(record, shoot, quota_key, views, now=now, not_before=now + self._grace)
         return await propose_expiration(self._context, change)
 

@@ -65,7 +65,7 @@ async def _reprice(context: ControllerContext, key: str) -> None:
 
 async def _propose(context: ControllerContext, _record: Record, shoot: Object) -> Proposal:
     async def commit(record: Record) -> bool:
-        change = Repricing(record, shoot, context.evaluator.views)
+        change = Repricing(record, shoot, context.views)
         committed = await context.evaluator.admit_change(
             change, path=change.path, seen=Snapshot(record.key, record), fencing_token=context.fencing_token()
         )

@@ -5,7 +5,14 @@ import time
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, cast
 
-from admission.meter_pricing.limited_metrics import Quota, known_selector, limited_by, parse_quota
+from admission.meter_pricing.limited_metrics import (
+    Quota,
+    QuotaMetrics,
+    known_selector,
+    limited_by,
+    parse_metrics,
+    parse_quota,
+)
 from apis.garden.v1beta1.metering.meter import DENY, OBSERVE, WARN
 from apis.garden.v1beta1.quotas.quota_fields import MAX_DEPTH
 from apis.garden.v1beta1.wire.meter import RawMeter
@@ -193,11 +200,13 @@ class MeterContext:
             return False
         if self.namespaces.charged_to(namespace) in map(self.namespaces.charged_to, names):
             return True
-        own = [quota for quota in self._quotas.values if self.shares_quota(quota, namespace)]
+        if (on_hub := self.namespaces.on_hub(namespace)) is None:
+            return False
+        own = [key for key, quota in self.quotas.items() if quota.is_shared and self.quota_selects(key, on_hub.labels)]
         return any(self.shares_quota(quota, other) for quota in own for other in names)
 
     async def read_limited(self) -> frozenset[str]:
-        quotas, _ = await list_all(self.server, self._quota_path, {}, lambda obj: (key_of(obj), parse_quota(obj)))
+        quotas, _ = await list_all(self.server, self._quota_path, {}, lambda obj: (key_of(obj), parse_metrics(obj)))
         return self._limited_by(dict(quotas))
 
     async def read_meter(self, name: str) -> RawMeter | None:
@@ -210,21 +219,23 @@ class MeterContext:
         found = (await read(self.server, _SHOOTS, Key(*self.settings.shoot))).obj
         return None if found is None else identity_and_spec(found)
 
-    def _limited_by(self, quotas: Mapping[Key, Quota]) -> frozenset[str]:
+    def _limited_by(self, quotas: Mapping[Key, QuotaMetrics]) -> frozenset[str]:
         if self.settings.shoot:
             # These are AppliedQuotas, which all apply to the Shoot's namespace.
-            return frozenset(metric for quota in quotas.values() for metric in quota.metrics)
+            return frozenset(metric for quota in quotas.values() for metric in quota.names)
         return limited_by(quotas)
 
-    def _quota_changed(self, _key: Key, _before: Quota | None) -> None:
-        self._is_limited_stale = True
+    def _quota_changed(self, key: Key, before: Quota | None) -> None:
+        after = self.quotas.get(key)
+        if before is None or after is None or before.metrics != after.metrics:
+            self._is_limited_stale = True
 
     def _update_limited(self) -> None:
-        """Recomputes `limited` if the latest watch event or list has changed any quota."""
+        """Recomputes `limited` if the latest watch event or list has changed any quota's metrics."""
         if not self._is_limited_stale:
             return
         self._is_limited_stale = False
-        limited = self._limited_by(self._quotas.values)
+        limited = self._limited_by({key: quota.metrics for key, quota in self.quotas.items()})
         if limited != self.limited:
             self.limited = limited
             self._limits_changed()

@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any, TypeVar
 from unittest.mock import NonCallableMock
 
+from admission.quota.model.view_cache import ViewCache
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.runtime.context import ControllerContext, WriteRunner
@@ -32,6 +33,7 @@ def context_of(
         backend=absent,
         reader=options.reader,
         transactor=options.transactor,
+        views=ViewCache(),
         evaluator=absent,
         stores=stores,
         fencing_token=absent,

@@ -1,6 +1,6 @@
 """Runs the admission plugin ChildQuotas against quotas in memory."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Set
 from typing import cast
 
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
@@ -9,6 +9,7 @@ from admission.plugins.lookups import MeteredClusters
 from admission.quota.model.division_sums import Share
 from admission.quota.model.views import QuotaView, quota_view
 from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
 from apis.meta.user import UserInfo
@@ -30,8 +31,8 @@ class Department:
     def __init__(self, *stored: Object) -> None:
         self._stored = stored
 
-    async def children(self, namespace: str, name: str) -> list[QuotaView]:
-        return [view_of(quota) for quota in self._stored if parent_of(quota) == (namespace, name)]
+    async def children(self, *parents: QuotaRef) -> list[QuotaView]:
+        return [view_of(quota) for quota in self._stored if parent_of(quota) in parents]
 
     async def quotas(self, keys: Collection[str]) -> list[QuotaView]:
         return [view for view in map(view_of, self._stored) if view.key in keys]
@@ -39,8 +40,9 @@ class Department:
     def share(self, quota: QuotaView) -> Share:
         return Share(quota)
 
-    async def if_not_ready(self, quota: QuotaView) -> Object | None:
-        return next((stored for stored in self._stored if view_of(stored).key == quota.key), None)
+    async def selected_by_unready(self, _parent: QuotaRef, children: Set[str]) -> dict[str, set[str]]:
+        stored = {view_of(quota).key for quota in self._stored}
+        return {key: {"ann", "bob", "eve"} for key in children & stored}
 
     async def selected_by(self, _quota: Object) -> dict[str, Object]:
         return {"ann": {}, "bob": {}, "eve": {}}

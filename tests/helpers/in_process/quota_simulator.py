@@ -15,7 +15,7 @@ from admission.quota.history.spending_history import account_of, books_of
 from admission.quota.ledgers.balances import Balances
 from admission.quota.ledgers.spending_ledgers import idle_spending_keys
 from admission.quota.model.books import Day
-from admission.quota.model.selection import Resolution, Selection, Selectors
+from admission.quota.model.selection import QuotaSelector, Resolution, Selection, Selectors
 from admission.quota.model.spending import millis_of
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.change import Change
@@ -100,7 +100,10 @@ class QuotaSimulator:
 
     def _selectors(self) -> Selectors:
         quotas = [r for key, r in self.records.items() if key.startswith(resource_prefix("quotas"))]
-        return Selectors(self.records.get(SELECTORS), quotas, ("team",))
+        selectors = [
+            QuotaSelector.of_object(quota.key, quota.object()) for quota in quotas if self._views.quota(quota).selects
+        ]
+        return Selectors(self.records.get(SELECTORS), selectors, ("team",))
 
     def resolution(self, name: str) -> Resolution:
         ledger = self.records.get(namespace_ledger_key(name))

@@ -20,6 +20,7 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.quotaserver.lookups import CacheReferenceIndex
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.scan_cache import ScanCache
 from storage.cached_transactor import Commit
 from storage.stack import Stack, build
 from tests.helpers.etcd.storage_kit import QUICK
@@ -90,7 +91,12 @@ async def replica(
         assert await stack.reflector.wait_until_synced(10.0)
         ids = itertools.count()
         resolver = SelectionResolver(
-            stack.reader, stack.transactor, namespaces or FakeNamespaces(), ViewCache(), ("team",)
+            stack.reader,
+            stack.transactor,
+            namespaces or FakeNamespaces(),
+            ViewCache(),
+            ScanCache(stack.reader),
+            ("team",),
         )
         dependencies = Dependencies(
             CacheReferenceIndex(stack.reader), resolver, lambda: one.now, lambda: f"uid-{next(ids)}"

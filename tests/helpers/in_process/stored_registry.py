@@ -28,6 +28,7 @@ from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
 from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.scan_cache import ScanCache
 from quotaapi.quotaserver.server import computed_kinds
 from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 from storage.cache.reflector import Reflector
@@ -82,7 +83,8 @@ async def a_stored_registry(
         jitter=lambda: 0.5,
     )
     namespaces = FakeNamespaces()
-    resolver = SelectionResolver(stack.reader, stack.transactor, namespaces, ViewCache(), BILLING_LABELS)
+    scans = ScanCache(stack.reader)
+    resolver = SelectionResolver(stack.reader, stack.transactor, namespaces, ViewCache(), scans, BILLING_LABELS)
     recorder = RefusalRecorder(stack.reader, stack.transactor, clock)
     dependencies = Dependencies(
         CacheReferenceIndex(stack.reader),
@@ -120,7 +122,7 @@ async def a_stored_registry(
         backend=backend,
         namespaces=namespaces,
         metered=metered,
-        views=ViewCache(),
+        views=scans,
         workloads=WorkloadRecorder(stack.reader, stack.transactor, ViewCache(), clock),
         dependencies=dependencies,
         pacer=Pacer(lambda _seconds: asyncio.sleep(0)),

@@ -51,7 +51,7 @@ def test_the_sums_are_what_the_ledgers_would_admit(parent: Share, children: list
     budgets = parent.quota.budget.limits if parent.quota.budget else ()
     assert [amount.declared for amount in sums] == [*parent.quota.limits, *budgets]
     for amount in sums:
-        own = admitted(parent, *amount.key)
-        given_away = sum(admitted(child, *amount.key) for child in children)
+        own = admitted(parent, amount.declared.metric, amount.period)
+        given_away = sum(admitted(child, amount.declared.metric, amount.period) for child in children)
         assert (amount.total, amount.given) == (own, given_away)
         assert amount.overcommitted == max(0, given_away - own)

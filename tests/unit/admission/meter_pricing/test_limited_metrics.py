@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from admission.meter_pricing.limited_metrics import MAX_ADDED_CHARACTERS, limited_by, parse_quota
+from admission.meter_pricing.limited_metrics import MAX_ADDED_CHARACTERS, limited_by, parse_metrics
 from apis.meta.values import Object
 from quotaapi.kube.keys import key_of
 from tests.helpers.objects.builders import a_quota, long_names
@@ -21,7 +21,7 @@ def quota(name: str, metrics: Iterable[str], parent: str = "") -> Object:
 
 
 def limited(*quotas: Object) -> frozenset[str]:
-    return limited_by({key_of(obj): parse_quota(obj) for obj in quotas})
+    return limited_by({key_of(obj): parse_metrics(obj) for obj in quotas})
 
 
 def test_only_quotas_that_can_select_a_namespace_count() -> None:

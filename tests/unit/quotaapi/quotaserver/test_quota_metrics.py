@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 
 from admission.quota.model.charge_targets import usage_name
+from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.types.times import format_rfc3339
@@ -60,7 +61,7 @@ def usage(namespace: str, of: str, scope: str = "project") -> Object:
 
 def scrape(cached: Cached, max_series: int = 10) -> dict[tuple[str, ...], float]:
     """Returns the values by metric name and label values."""
-    families = quota_metrics(cached, max_series, lambda: NOW)  # type: ignore[arg-type]
+    families = quota_metrics(cached, ViewCache(), max_series, lambda: NOW)  # type: ignore[arg-type]
     return {(s.name, *s.labels.values()): s.value for family in families for s in family.samples}
 
 

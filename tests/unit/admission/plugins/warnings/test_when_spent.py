@@ -11,6 +11,7 @@ from admission.enforcement.metering import Metering
 from admission.plugins.rights.eviction_rights import EvictionRights
 from admission.plugins.warnings.when_spent import WhenSpentWarnings
 from admission.quota.model.views import QuotaView, quota_view
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA, parent_of
 from apis.meta.errors import StatusError
 from apis.meta.patch.patches import merge
@@ -42,8 +43,8 @@ class Server:
         self._stored = stored
         self._has_profiles = has_profiles
 
-    async def children(self, namespace: str, name: str) -> Sequence[QuotaView]:
-        children = [quota for quota in self._stored if parent_of(quota) == (namespace, name)]
+    async def children(self, *parents: QuotaRef) -> Sequence[QuotaView]:
+        children = [quota for quota in self._stored if parent_of(quota) in parents]
         return [quota_view("", quota) for quota in children]
 
     async def may(self, user: UserInfo, verb: str, *_target: str) -> bool:

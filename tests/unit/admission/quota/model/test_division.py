@@ -2,10 +2,9 @@
 
 from collections.abc import Mapping
 
-from admission.quota.model.selection import MAX_CHILD_QUOTAS, Selectors
+from admission.quota.model.selection import MAX_CHILD_QUOTAS, QuotaSelector, Selectors
 from apis.garden.storage_keys import object_key, split_object_key
 from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN
-from apis.meta.storage.record import NO_HEADER, Record, encode_body
 from apis.meta.values import Object
 from tests.helpers.objects.builders import a_quota
 
@@ -20,13 +19,14 @@ def quota(name: str, parent: str = "", selects: Mapping[str, str] | None = None,
 
 
 def selectors_of(*oldest_first: Object) -> Selectors:
-    records = []
+    selectors = []
     for age, obj in enumerate(oldest_first):
         name = obj["metadata"]["name"]
         obj["metadata"].setdefault("uid", name)
         obj["metadata"]["creationTimestamp"] = f"{2000 + age}-01-01T00:00:00Z"
-        records.append(Record(object_key("quotas", name, name), 1, 0, encode_body(obj), NO_HEADER))
-    return Selectors(None, reversed(records))
+        if "namespaceSelector" in obj["spec"]:
+            selectors.append(QuotaSelector.of_object(object_key("quotas", name, name), obj))
+    return Selectors(None, reversed(selectors))
 
 
 def a_namespace(labels: Mapping[str, str]) -> Object:

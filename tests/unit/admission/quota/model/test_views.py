@@ -94,6 +94,13 @@ def test_a_quota_is_not_decoded_again_for_a_new_balance() -> None:
     view = views.quota(record_of("quotas", a_quota(), 3))
     written = record_of("quotas", a_quota() | {"status": {"used": {"cpu": "1"}}}, 4)
 
-    views.wrote(written.body, view)
-
     assert views.quota(written) is view
+
+
+def test_a_new_spec_is_noticed_if_it_follows_the_status() -> None:
+    views = ViewCache()
+    views.quota(record_of("quotas", {"status": {}} | a_quota(metrics={"cpu": "20"}), 3))
+
+    again = views.quota(record_of("quotas", {"status": {}} | a_quota(metrics={"cpu": "2"}), 4))
+
+    assert again.hard == {"cpu": "2"}

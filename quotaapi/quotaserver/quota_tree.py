@@ -1,0 +1,78 @@
+"""Reads the children of quotas, and how much each quota allows in all its namespaces, for reports and for warnings."""
+
+from collections.abc import Collection, Mapping, Sequence, Set
+from dataclasses import dataclass
+
+from admission.quota.model.division_sums import Share
+from admission.quota.model.grants import grant_of
+from admission.quota.model.view_cache import ViewCache
+from admission.quota.model.views import QuotaView
+from apis.garden.storage_keys import namespace_of_ledger, split_object_key
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.quotas.quota import NOT_READY, PARENT_INDEX, QUOTA, SELECTOR_INDEX
+from apis.garden.v1beta1.register import QUOTA_REQUEST
+from apis.meta.storage.transactor import Transactor
+from apis.meta.unstructured import dict_at
+from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
+from quotaapi.apiserver.pacing import pause
+from quotaapi.quotaserver.ledger_indexes import selected_ledgers
+from quotaapi.quotaserver.lookups import CacheReferenceIndex
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from storage.interface import Reader
+
+
+def read_share(reader: Reader, views: ViewCache, quota: QuotaView) -> Share:
+    """Returns a `Share`, which contains a quota and the data that is needed to calculate its total limits.
+
+    The total includes the extra quota from approved QuotaRequests, so this reads those requests. With `scope:
+    project`, every selected namespace gets the limits separately, so it also reads the list of those
+    namespaces.
+    """
+    requests = reader.by_index(QUOTA_REQUEST.plural, "grantedQuota", str(quota.ref))
+    grants = {
+        "/".join(split_object_key(request.key)[1:]): grant
+        for request in requests
+        if (grant := grant_of(request.object())) is not None
+    }
+    ledgers = () if quota.scope.has_total else selected_ledgers(reader, views, quota)
+    return Share(quota, {namespace_of_ledger(ledger.key) for ledger in ledgers}, grants)
+
+
+@dataclass(frozen=True, slots=True)
+class QuotaTreeReader:
+    """Looks up parent and child quotas. It implements `admission.plugins.lookups.QuotaTree`."""
+
+    reader: Reader
+    transactor: Transactor
+    resolver: SelectionResolver
+    namespaces: NamespaceSource
+
+    async def quotas(self, keys: Collection[str]) -> Sequence[QuotaView]:
+        found = await self.transactor.newest(keys)
+        return [self.resolver.scans.quota(snapshot.record) for snapshot in found.values() if snapshot.record]
+
+    async def children(self, *parents: QuotaRef) -> Sequence[QuotaView]:
+        await CacheReferenceIndex(self.reader).catch_up()
+        return [
+            self.resolver.scans.quota(record)
+            for parent in parents
+            for record in self.reader.by_index(QUOTA.plural, PARENT_INDEX, str(parent))
+        ]
+
+    def share(self, quota: QuotaView) -> Share:
+        return read_share(self.reader, self.resolver.scans, quota)
+
+    async def selected_by_unready(self, parent: QuotaRef, children: Set[str]) -> Mapping[str, Set[str]]:
+        unready = children & {record.key for record in self.reader.by_index(QUOTA.plural, SELECTOR_INDEX, NOT_READY)}
+        if not unready or (known := self.namespaces.known_namespaces()) is None:
+            return {}
+        selectors = await self.resolver.selectors()
+        inherited = selectors.inherited_from(parent)
+        labels = {name: dict_at(namespace, "metadata", "labels") for name, namespace in known.items()}
+        candidates = [name for name in known if inherited and inherited.matches(labels[name])]
+        selected = {}
+        for key in unready:
+            selector = selectors.by_key.get(key)
+            selected[key] = {name for name in candidates if selector and selector.matches(labels[name])}
+            await pause()
+        return selected
