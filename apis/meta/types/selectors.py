@@ -30,17 +30,7 @@ class LabelSelector:
     @classmethod
     def of_object(cls, selector: Mapping[str, Any]) -> "LabelSelector":
         """Builds a selector from a metav1.LabelSelector object. An empty one matches everything. Raises ValueError."""
-        labels: Mapping[str, str] = selector.get("matchLabels") or {}
-        requirements = [Requirement(key, "=", (value,)) for key, value in labels.items()]
-        for expression in selector.get("matchExpressions") or ():
-            operator = _OBJECT_OPERATORS.get(expression["operator"])
-            values = tuple(sorted(set(expression.get("values") or ())))
-            if operator is None:
-                raise ValueError(f"{expression['operator']!r} is not a valid label selector operator")
-            if bool(values) is not (operator in ("in", "notin")):
-                needs = "must have no values" if values else "must have values"
-                raise ValueError(f"{expression['operator']} {needs}")
-            requirements.append(Requirement(expression["key"], operator, values))
+        requirements = _requirements_of(selector)
         for requirement in requirements:
             if messages := names.label_key(requirement.key):
                 raise ValueError(f"{requirement.key!r}: {'; '.join(messages)}")
@@ -48,8 +38,7 @@ class LabelSelector:
 
     @classmethod
     def _of(cls, requirements: list[Requirement]) -> "LabelSelector":
-        ordered = sorted(requirements, key=lambda requirement: requirement.key)
-        return cls(",".join(map(str, ordered)), not ordered, label_matcher(ordered))
+        return cls(_text_of(requirements), not requirements, label_matcher(requirements))
 
     def intersection(self, other: "LabelSelector") -> "LabelSelector":
         """Returns a selector that matches only the objects that both selectors match.
@@ -64,6 +53,30 @@ class LabelSelector:
 
 
 _OBJECT_OPERATORS: Final = {"In": "in", "NotIn": "notin", "Exists": "exists", "DoesNotExist": "!"}
+
+
+def _requirements_of(selector: Mapping[str, Any]) -> list[Requirement]:
+    labels: Mapping[str, str] = selector.get("matchLabels") or {}
+    requirements = [Requirement(key, "=", (value,)) for key, value in labels.items()]
+    for expression in selector.get("matchExpressions") or ():
+        operator = _OBJECT_OPERATORS.get(expression["operator"])
+        values = tuple(sorted(set(expression.get("values") or ())))
+        if operator is None:
+            raise ValueError(f"{expression['operator']!r} is not a valid label selector operator")
+        if bool(values) is not (operator in ("in", "notin")):
+            needs = "must have no values" if values else "must have values"
+            raise ValueError(f"{expression['operator']} {needs}")
+        requirements.append(Requirement(expression["key"], operator, values))
+    return requirements
+
+
+def _text_of(requirements: list[Requirement]) -> str:
+    return ",".join(map(str, sorted(requirements, key=lambda requirement: requirement.key)))
+
+
+def label_selector_text(selector: Mapping[str, Any]) -> str:
+    """Formats a valid metav1.LabelSelector, like FormatLabelSelector, without validating or compiling it."""
+    return _text_of(_requirements_of(selector))
 
 
 def label_selector_object(text: str) -> dict[str, Any]:

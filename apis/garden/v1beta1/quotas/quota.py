@@ -40,7 +40,7 @@ from apis.meta.resource import Column, Resource
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Struct
 from apis.meta.storage.record import Header
-from apis.meta.types.selectors import LabelSelector
+from apis.meta.types.selectors import label_selector_text
 from apis.meta.unstructured import at, dict_at, find_condition, is_condition_true, own_namespace, text_at
 from apis.meta.values import Object, ReadOnlyObject
 
@@ -210,7 +210,7 @@ def _used(obj: Object, _header: Header) -> object:
 
 def _selector(obj: Object, _header: Header) -> object:
     selector = selector_of(obj)
-    return None if selector is None else str(LabelSelector.of_object(selector)) or "<all>"
+    return None if selector is None else label_selector_text(selector) or "<all>"
 
 
 QUOTA = Resource(

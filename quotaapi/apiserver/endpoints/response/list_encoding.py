@@ -17,6 +17,9 @@ from quotaapi.apiserver.offload import ThreadOffload, in_parts
 _YAML_PART_BYTES: Final = 8 * 1024
 """The chunk size for YAML responses. Encoding one chunk takes about five milliseconds."""
 
+_STEP_BYTES: Final = 16 * 1024
+"""The size of the objects that are converted before other tasks run. Their table rows take up to five milliseconds."""
+
 
 @dataclass(frozen=True, slots=True)
 class LongObject:
@@ -45,7 +48,8 @@ class LongObject:
         """
         async for records in in_parts(self.records, max_bytes=part_bytes):
             if (size := len(records[0].body)) <= part_bytes:
-                yield encode(self.make(records))
+                steps = in_parts(records, max_bytes=_STEP_BYTES)
+                yield encode([entry async for step in steps for entry in self.make(step)])
             else:
                 yield await offload.run(size, lambda part: encode(self.make(part)), records)
 

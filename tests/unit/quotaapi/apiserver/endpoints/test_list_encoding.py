@@ -1,5 +1,7 @@
 """Long answers in parts."""
 
+import asyncio
+from collections.abc import Sequence
 from dataclasses import replace
 
 import pytest
@@ -71,3 +73,19 @@ async def test_a_list_of_stored_objects_has_each_with_its_version(sizes: list[in
     text = b"".join([part async for part in stored_parts(b'{"items":[', records)])
 
     assert codec.decode_json(text).value == {"items": [record.object() for record in records]}
+
+
+async def test_other_tasks_run_between_the_rows_of_large_objects() -> None:
+    steps: list[str] = []
+
+    def make_rows(records: Sequence[Record]) -> list[Object]:
+        steps.extend("row" for _ in records)
+        asyncio.get_running_loop().call_soon(steps.append, "other")
+        return [{} for _ in records]
+
+    records = [Record(f"q{n}", 1, n, codec.encode({"text": "x" * 12_000})) for n in range(3)]
+
+    async for _ in json_parts(LongObject({"kind": "Table"}, "rows", records, make_rows), ThreadOffload()):
+        pass
+
+    assert steps == ["row", "other", "row", "other", "row"]
