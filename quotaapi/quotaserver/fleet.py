@@ -1,7 +1,8 @@
 """Reads the MeteredClusters and their claims from the watch cache.
 
 A fleet can have hundreds of clusters, and every read of an AppliedQuota needs their state. So each result is kept
-until the records that it was computed from change.
+until the records that it was computed from change. Some cluster reports new counts several times a second, so the
+states of the Meters are computed without the counts.
 """
 
 from collections.abc import Iterable, Mapping, Sequence, Set
@@ -11,10 +12,12 @@ from admission.enforcement.metering import MeterState
 from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.metering.claim_owners import CLUSTER_INDEX, namespaces_by_cluster
 from apis.garden.v1beta1.metering.cluster_reports import ClusterReport, reports_for
+from apis.garden.v1beta1.metering.meter_status import without_counts
+from apis.garden.v1beta1.metering.meteredcluster import restriction_of
 from apis.garden.v1beta1.register import METERED_CLUSTER, QUOTA_CLAIM
 from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.storage.record import Record
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.admission_sources.namespaces import NamespaceSource
 from quotaapi.kube.informer import without_managed_fields
@@ -29,9 +32,11 @@ class Fleet:
         self._namespaces = namespaces
         self._records: Sequence[Record] = ()
         self._clusters: dict[bytes, Object] = {}
+        self._stable_clusters: dict[bytes, Object] = {}
         self._states: Mapping[str, MeterState] = {}
         self._system_uid = ""
         self._inputs: object = None
+        self._stable_inputs: object = None
         self._index_values: Sequence[str] = ()
         self._charged: Mapping[str, Set[str]] = {}
         self.names: Set[str] = frozenset()
@@ -48,18 +53,26 @@ class Fleet:
         hub_uid = self._hub_uid()
         inputs = [record.body for record in meters], self._records, hub_uid
         if inputs != self._inputs:
-            clusters = self._clusters.values()
-            by_cluster = cache(self.charged_namespaces)
-
-            def charged(cluster: str) -> Iterable[str]:
-                return by_cluster().get(cluster, ())
-
-            self._states = {
-                meter["metadata"]["name"]: MeterState(meter, reports_for(meter, clusters, hub_uid, charged))
-                for meter in map(Record.object, meters)
-            }
+            self._update_states([_stable_part(record.object()) for record in meters], hub_uid)
             self._inputs = inputs
         return self._states
+
+    def _update_states(self, meters: Sequence[Object], hub_uid: str) -> None:
+        known = self._stable_clusters
+        self._stable_clusters = {body: known.get(body) or _stable_part(obj) for body, obj in self._clusters.items()}
+        clusters = list(self._stable_clusters.values())
+        by_cluster = cache(self.charged_namespaces)
+
+        def charged(cluster: str) -> Iterable[str]:
+            return by_cluster().get(cluster, ())
+
+        inputs = meters, clusters, hub_uid, [restriction_of(cluster, charged) for cluster in clusters]
+        if inputs != self._stable_inputs:
+            self._states = {
+                meter["metadata"]["name"]: MeterState(meter, reports_for(meter, clusters, hub_uid, charged))
+                for meter in meters
+            }
+            self._stable_inputs = inputs
 
     def charged_namespaces(self) -> Mapping[str, Set[str]]:
         """Returns the namespaces in which each cluster has claims, including clusters without a MeteredCluster."""
@@ -89,6 +102,15 @@ class Fleet:
             known = self._namespaces.known_namespaces() or {}
             self._system_uid = text_at(known.get(SYSTEM_NAMESPACE), "metadata", "uid")
         return self._system_uid
+
+
+def _stable_part(obj: Object) -> Object:
+    """Returns a Meter or a MeteredCluster without its counts, and without the metadata that changes with them."""
+    status = without_counts(dict_at(obj, "status"))
+    status.pop("allocatable", None)
+    if "meters" in status:
+        status["meters"] = [without_counts(entry) for entry in status["meters"]]
+    return obj | {"metadata": obj["metadata"] | {"resourceVersion": "", "managedFields": []}, "status": status}
 
 
 def namespaces_of_cluster(reader: Reader, cluster: str) -> list[str]:

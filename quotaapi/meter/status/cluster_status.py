@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from typing import Final, NamedTuple, NoReturn
 
 from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.metering.meter_status import without_counts
 from apis.garden.v1beta1.metering.meteredcluster import MAX_CONTENT_BYTES, entries_of
 from apis.garden.v1beta1.wire.meter import RawMeterEntry
 from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
@@ -34,7 +35,6 @@ _LONGEST_RETRY_SECONDS: Final = 3.0
 _REFRESH_SECONDS: Final = 60.0
 _WRITE_OPTIONS: Final = {"fieldManager": "quotaapi-meter"}
 
-_COUNTS: Final = ("objects", "unpricedObjects", "unpriced", "uncontrolled")
 _COUNT_BURST: Final = 10
 """The number of prompt writes that only change counts. After these, a busy cluster makes one a minute."""
 
@@ -80,7 +80,7 @@ class ClusterStatus:
         self._pending.pop(entry["name"], None)
         if entry == stored:
             return
-        if stored is not None and _without_counts(entry) == _without_counts(stored):
+        if stored is not None and without_counts(entry) == without_counts(stored):
             if self._count_writes.delay(time.monotonic()):
                 return
             self._count_writes.charge(1, time.monotonic())
@@ -149,10 +149,6 @@ class ClusterStatus:
                 "message": readiness.message,
             }
         return list(conditions.values())
-
-
-def _without_counts(entry: ReadOnlyObject) -> Object:
-    return {field: value for field, value in entry.items() if field not in _COUNTS}
 
 
 def within_size_limit(entries: list[ReadOnlyObject]) -> list[Object]:

@@ -17,7 +17,7 @@ from apis.meta.abridging import abridged
 from apis.meta.schema.common_fields import conditions, namespace_name, object_name
 from apis.meta.schema.structural import Boolean, Integer, ListOf, MapOf, String, Struct
 from apis.meta.unstructured import at, find_condition, list_at, text_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 
 READY: Final = "Ready"
 
@@ -273,3 +273,9 @@ def is_emergency(configuration: object) -> bool:
     Only the value `true` turns it on, so that no other value can disable quotas by accident.
     """
     return text_at(configuration, "metadata", "annotations", EMERGENCY_ANNOTATION).lower() == "true"
+
+
+def without_counts(status: ReadOnlyObject) -> Object:
+    """Returns a cluster's entry or a Meter's status without the fields that change whenever objects come and go."""
+    counts = ("objects", "unpricedObjects", "unpriced", "uncontrolled")
+    return {field: value for field, value in status.items() if field not in counts}
