@@ -5,30 +5,35 @@ Run with `-s` to see the measurements.
 
 import asyncio
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, closing
 from itertools import cycle
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
+import pytest_asyncio
 
 from apis.garden.v1beta1.common.fields import MAX_METRICS
 from apis.group import GROUP
 from apis.meta.values import Object
 from quotaapi.cli.register.roles import cluster_roles
+from tests.helpers.clients.api import Api
 from tests.helpers.etcd.inspection import database_bytes, running_etcd
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.environment import Environment, served
 from tests.helpers.kubernetes.floods import (
+    DEPARTMENT_FLOODS,
     FLOODS,
     Attacker,
     Flood,
+    costly_children,
     create_pods,
     padded_children,
     padded_department,
     padded_requests,
 )
-from tests.helpers.kubernetes.metering import Metering, Team
+from tests.helpers.kubernetes.metering import Metering, Team, create_namespaces
 from tests.helpers.kubernetes.people import RBAC, person, wait_allowed
 from tests.helpers.network.balancer import Balancer
 from tests.helpers.objects.builders import a_meter, a_quota, an_object
@@ -90,9 +95,13 @@ def teams(environment: Environment, tmp_path_factory: pytest.TempPathFactory) ->
 
 
 def an_editor(name: str) -> Object:
-    role = {"apiGroup": RBAC, "kind": "ClusterRole", "name": "edit"}
+    return a_role_binding(name, "edit", name)
+
+
+def a_role_binding(name: str, cluster_role: str, namespace: str) -> Object:
+    role = {"apiGroup": RBAC, "kind": "ClusterRole", "name": cluster_role}
     user = {"apiGroup": RBAC, "kind": "User", "name": name}
-    binding = an_object("RoleBinding", name=name, namespace=name, roleRef=role, subjects=[user])
+    binding = an_object("RoleBinding", name=name, namespace=namespace, roleRef=role, subjects=[user])
     return binding | {"apiVersion": f"{RBAC}/v1"}
 
 
@@ -172,3 +181,51 @@ async def test_a_departments_largest_reports_get_no_pod_of_another_team_refused(
     print(f"\nreports: {dict(outcomes)}; slowest of {len(pods)} pods {max(took for _, took in pods):.1f} s")  # noqa: T201
     assert [answer for answer, _ in pods if answer.status != 201] == []
     assert outcomes.keys() == {200, 400}
+
+
+@pytest_asyncio.fixture
+async def department(environment: Environment, teams: tuple[Team, Team], api: Api) -> AsyncIterator[str]:
+    """The namespace of a department admin of the same name, which is full of costly child quotas."""
+    cluster = environment.cluster
+    name = f"department-{uuid4().hex[:8]}"
+    create_namespaces(Team(cluster, name, [name]), cluster)
+    cluster.apply(*(a_role_binding(name, "quotaapi:department-admin", home) for home in (name, "default")))
+    wait_allowed(cluster, person(cluster, name), "patch", f"quotas.{GROUP}", "-n", name)
+    cluster.apply(a_meter("persistentvolumeclaims", namespaceSelector={"matchLabels": {"team": name}}))
+    parent = a_quota(name=name, namespace="default", scope="shared", metrics={"pods": "10"}, selects={"team": name})
+    await api.have(parent, *costly_children(name, f"default/{name}"))
+    yield name
+    await api.request("DELETE", f"namespaces/{name}/quotas")
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("name", DEPARTMENT_FLOODS)
+async def test_costly_child_quotas_get_no_pod_of_another_team_refused(
+    environment, teams, api, department, name
+) -> None:
+    victims, _ = teams
+    cluster = environment.cluster
+    flood = DEPARTMENT_FLOODS[name]
+    outcomes = Counter[int]()
+    # A namespace's first pod is only admitted once no selector changes while its quotas are looked up.
+    newcomers = Team(cluster, victims.name, [f"new-{name}"])
+
+    async with cluster.session(user=department, connections=0) as session, asyncio.TaskGroup() as tasks:
+        admin = Attacker(session, department, outcomes, asyncio.Semaphore(flood.max_unanswered))
+        senders = [tasks.create_task(admin.keep_sending(flood, 0)) for _ in range(flood.connections)]
+        await until(lambda: outcomes[200])
+        await asyncio.to_thread(create_namespaces, newcomers, cluster)
+        usual, first = await asyncio.gather(
+            *(create_pods(api, team.namespaces[0], 20) for team in (victims, newcomers))
+        )
+        for sender in senders:
+            sender.cancel()
+
+    peaks = [peak_bytes(server.pid) for server in (environment.server, environment.replica)]
+    print(  # noqa: T201 -- the measurements
+        f"\n{name}: {dict(outcomes)}; slowest pod {max(took for _, took in usual):.1f} s, and in a new namespace "
+        f"{max(took for _, took in first):.1f} s; peaks so far {[round(peak / MIB) for peak in peaks]} MiB"
+    )
+    assert [answer for answer, _ in (*usual, *first) if answer.status != 201] == []
+    assert max(peaks) < MEMORY_LIMIT_BYTES
+    assert outcomes.keys() <= {200, 409, 429}, "the flood missed its target"

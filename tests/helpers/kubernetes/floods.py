@@ -1,4 +1,4 @@
-"""The ways in which a user with the role `edit` can try to overload the servers."""
+"""The ways in which a user with the role `edit`, or a department admin, can try to overload the servers."""
 
 import asyncio
 import random
@@ -6,8 +6,10 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from io import BytesIO
-from itertools import count
+from itertools import count, product
+from string import ascii_lowercase
 from typing import Any, NoReturn
 from uuid import uuid4
 
@@ -143,6 +145,24 @@ def padded_department(name: str) -> list[Object]:
     return objects
 
 
+def costly_children(namespace: str, parent: str) -> list[Object]:
+    """Returns 90 child quotas that are slow to parse, and the small ones that `DEPARTMENT_FLOODS` use.
+
+    Only `storage` selects any namespace. Whether its limit is enforced depends on the metrics of all other quotas.
+    """
+    child = partial(a_quota, namespace=namespace, scope="shared", parent=parent, selects={"unit": "none"})
+    words = ["".join(letters) for letters in product(ascii_lowercase, repeat=3)]
+    children = []
+    for number in range(90):
+        large = child(name=f"large-{number}", metrics={f"{words[number]}/{index}": "9" for index in range(100)})
+        term = {"key": "unit", "operator": "In", "values": words[number : number + 1300]}
+        large["spec"]["namespaceSelector"] = {"matchExpressions": [term]}
+        children.append(large)
+    storage = {"gold.storageclass.storage.k8s.io/requests.storage": "1Gi"}
+    small = [child(name=f"small-{number}", metrics=storage) for number in range(_OBJECTS)]
+    return [*children, *small, child(name="storage", metrics=storage, selects={})]
+
+
 async def _pod_with_invented_resources(attacker: Attacker) -> None:
     amounts = dict.fromkeys(_INVENTED, "1")
     pod = a_pod(f"pod-{next(_NUMBERS)}", attacker.namespace, amounts)
@@ -184,6 +204,25 @@ async def _label_patch(attacker: Attacker) -> None:
     headers = {"Content-Type": "application/merge-patch+json"}
     await attacker.send("PATCH", f"{attacker.requests}/long-{number % _OBJECTS}", json=patch, headers=headers)
 
+
+async def _selector_patch(admin: Attacker) -> None:
+    number = next(_NUMBERS)
+    patch = {"spec": {"namespaceSelector": {"matchLabels": {"unit": str(number)}}}}
+    headers = {"Content-Type": "application/merge-patch+json"}
+    path = f"namespaces/{admin.namespace}/quotas/small-{number % _OBJECTS}"
+    await admin.send("PATCH", path, json=patch, headers=headers)
+
+
+async def _quota_table(admin: Attacker) -> None:
+    headers = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io"}
+    await admin.send("GET", f"namespaces/{admin.namespace}/quotas", headers=headers)
+
+
+DEPARTMENT_FLOODS = {
+    "applied-quotas": Flood(lambda admin: admin.send("GET", f"namespaces/{admin.namespace}/appliedquotas"), 16),
+    "selector-edits": Flood(_selector_patch, 12),
+    "quota-tables": Flood(_quota_table, 16),
+}
 
 FLOODS = {
     "abandoned-copies": Flood(_abandoned_patch(copies=100)),
