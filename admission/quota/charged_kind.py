@@ -61,6 +61,14 @@ class Cost:
     is_contained: bool = field(default=False, kw_only=True)
 
 
+@valueclass
+class Objection:
+    """A rule of a kind that an object breaks. If `is_tolerated` is set, the message is only a warning."""
+
+    message: str
+    is_tolerated: bool = False
+
+
 class ChargedKind(Protocol):
     """A kind of object that is charged against quotas, such as Shoot.
 
@@ -111,12 +119,10 @@ class ChargedKind(Protocol):
 
     def objections(
         self, attributes: Attributes, obj: Object, cost: Cost, accounts: Sequence[QuotaAccount], /
-    ) -> Sequence[str]:
+    ) -> Sequence[Objection]:
         """Returns any other reasons why the quotas refuse `obj`, apart from limits and budgets.
 
-        Each reason is a message.
-
-        These messages are ignored if the request is exempt from quota checks. If a problem must fail even an
+        They are ignored if the request is exempt from quota checks. If a problem must fail even an
         exempt request, this method raises StatusError instead.
         """
 

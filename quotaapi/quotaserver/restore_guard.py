@@ -24,7 +24,7 @@ from typing import Final
 
 from admission.attributes import Attributes
 from admission.claims import ClaimKind
-from admission.quota.charged_kind import Cost
+from admission.quota.charged_kind import Cost, Objection
 from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import decode
 from apis.garden.v1beta1.metering.claim_owners import is_metered
@@ -49,7 +49,7 @@ class GuardedClaimKind(ClaimKind):
 
     def objections(
         self, attributes: Attributes, claim: Object, cost: Cost, accounts: Sequence[QuotaAccount]
-    ) -> Sequence[str]:
+    ) -> Sequence[Objection]:
         if self._has_reloaded(GUARD_SECONDS) and not cost.exempt and _reserves(claim, attributes.old):
             raise errors.service_unavailable(
                 "etcd may have been restored from a backup, and the meters need a few seconds to "

@@ -11,6 +11,7 @@ from typing import Final
 from admission.attributes import Attributes
 from admission.plugins.lookups import AllProfiles
 from admission.shoots.prices.price_lists import of_record
+from apis.garden.v1beta1.common.fields import is_denying
 from apis.garden.v1beta1.common.metric_names import COST, STORAGE, canonical_metric
 from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.gardener.shootlimitrange import AMOUNTS, SHOOT_LIMIT_RANGE
@@ -114,7 +115,7 @@ def _in_quota(quota: Object) -> Iterator[NamedType]:
         metrics = dict_at(quota, *path.split("."))
         yield from _classes(path, metrics)
         if COST in metrics:
-            effect = "new Shoots with machines are refused"
+            effect = "new Shoots with machines are refused" if is_denying(quota) else "machines count as free"
             yield NamedType(f"{path}[{COST}]", _PRICE, path, effect)
     types = list_at(quota, "spec", "machineTypes")
     effect = "every new cluster with machines is refused"

@@ -21,6 +21,7 @@ from apis.garden.v1beta1.metering.cluster_reports import reports_for
 from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.budget import unit_suffix
+from apis.garden.v1beta1.quotas.enforcement import enforced_despite_warn
 from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
@@ -185,6 +186,7 @@ _TEMPLATES.filters.update(
     why_not_enforced=why_not_enforced,
     workloads_link=workloads_link,
     enforcement=enforcement,
+    enforced_despite_warn=enforced_despite_warn,
 )
 _TEMPLATES.tests.update(metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable)
 _TEMPLATES.globals.update(CLUSTER=CLUSTER, MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))

@@ -94,3 +94,14 @@ async def test_prices_that_are_added_changed_and_removed_apply_to_existing_shoot
     await change_prices(api, "2200m", small="1", gp2="0.01")
     await change_prices(api, "6200m", small="3", gp2="0.01")
     await change_prices(api, "0")
+
+
+async def test_a_quota_that_only_warns_is_not_said_to_refuse_shoots_without_prices(api: Api) -> None:
+    await have_no_prices(api)
+    quota = a_quota(metrics={"cost": "10"})
+    quota["spec"]["action"] = "Warn"
+
+    (warning,) = (await api.create(quota)).warnings
+
+    assert mentions(warning, "pricePerHour")
+    assert "refused" not in warning

@@ -17,7 +17,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_quota
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
-from tests.helpers.ui.notices import EFFECT
+from tests.helpers.ui.notices import EFFECT, WARNING
 from tests.helpers.ui.reader import Reader, text_of
 from tests.helpers.waiting import wait_until
 
@@ -215,6 +215,18 @@ def test_a_quota_is_switched_to_deny_and_back(site) -> None:
     page.press("Switch to Warn")
     stale.press("Switch to Warn")
     assert (stale.status, spec_of(site, "trial")) == (409, before)
+
+
+def test_a_quota_that_warns_says_which_rules_for_shoots_still_apply(site) -> None:
+    quota = a_quota(name="shoots", namespace="platform", days=7)
+    quota["spec"]["machineTypes"] = ["small"]
+    site.have(quota)
+    page = Reader(site.url, ADMIN, "/quotas/platform/shoots/action")
+    page.shows(WARNING, "spec.clusterLifetimeDays")
+
+    page.press("Switch to Warn")
+
+    page.shows(WARNING, "machine types", "lifetime")
 
 
 def test_eviction_needs_a_confirmation_and_its_grace_period_can_be_reset(site) -> None:

@@ -262,7 +262,8 @@ ACTION = String(
     doc="What happens to an API request that exceeds this quota's limits or its spent budget. "
     "`Deny`, the default, refuses it. `Warn` admits it with a warning, and disables the budget's "
     "`whenSpent`. Usage and spending are counted either way, and all other quotas, including the "
-    "parent, still apply.",
+    "parent, still apply. For Shoots, `Warn` also admits a type that has no price, but "
+    "`machineTypes` and `clusterLifetimeDays` still apply.",
     enum=tuple(action.value for action in Action),
 )
 

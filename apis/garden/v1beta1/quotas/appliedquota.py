@@ -51,12 +51,14 @@ _SPEC = Struct(
         "metrics": metric_quantities("The limits of the quota, by metric."),
         "budget": BUDGET,
         "clusterLifetimeDays": Integer(
-            doc="The number of days after which a Shoot is deleted, counted from its creation.",
+            doc="The number of days after which a Shoot is deleted, counted from its creation. "
+            "It applies even if `action` is `Warn`.",
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),
         "machineTypes": ListOf(
-            doc="The machine types that Shoots may use. If not set, they may use every type in their CloudProfile.",
+            doc="The machine types that Shoots may use. If not set, they may use every type in their CloudProfile. "
+            "Other types are refused even if `action` is `Warn`.",
             items=String(doc="The name of a machine type."),
             semantics=ListType.SET,
         ),

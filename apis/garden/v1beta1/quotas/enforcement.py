@@ -44,6 +44,18 @@ _BINDINGS_HIDDEN: Final = (
     "To find out, run `kubectl get squota`",
 )
 
+_DESPITE_WARN: Final = {
+    "machineTypes": "refuses Shoots with other machine types",
+    "clusterLifetimeDays": "deletes Shoots at the end of their lifetime",
+}
+
+
+def enforced_despite_warn(quota: ReadOnlyObject) -> dict[str, str]:
+    """Returns what a quota with `action: Warn` still does, by the field in its spec. It is empty for other quotas."""
+    if is_denying(quota):
+        return {}
+    return {field: effect for field, effect in _DESPITE_WARN.items() if field in dict_at(quota, "spec")}
+
 
 def enforcement_of(quota: ReadOnlyObject, *, is_bound: bool | None = True) -> Object | None:
     """Returns the `status`, `reason` and `message` that say whether a Quota or AppliedQuota is enforced.
@@ -75,6 +87,9 @@ def _verdict_from_spec(quota: ReadOnlyObject) -> tuple[str, str, str]:
     metrics = [*dict_at(spec, "metrics"), *dict_at(spec, "budget", "metrics")]
     if not (metrics or "clusterLifetimeDays" in spec or "machineTypes" in spec):
         return "False", NO_LIMITS, "the quota has no limit or budget"
+    if effects := enforced_despite_warn(quota):
+        still = " and ".join(f"{effect} (spec.{field})" for field, effect in effects.items())
+        return "False", QUOTA_ONLY_WARNS, f"the quota only warns about limits and budgets, but it still {still}"
     if not is_denying(quota):
         return "False", QUOTA_ONLY_WARNS, WARN_MESSAGE
     if is_evicting(quota):

@@ -98,12 +98,13 @@ QUOTA_SPEC = Struct(
             "to any time within the lifetime, and a quota owner can choose any "
             "time. A new or shorter lifetime also applies to existing Shoots, but they are kept "
             "for at least a day (`--lifetime-grace`). A longer lifetime does not change their "
-            "expiration, but lets users postpone it.",
+            "expiration, but lets users postpone it. The lifetime applies even if `action` is `Warn`.",
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),
         "machineTypes": ListOf(
-            doc="The machine types that Shoots may use. If not set, they may use every type in their CloudProfile.",
+            doc="The machine types that Shoots may use. If not set, they may use every type in their CloudProfile. "
+            "Other types are refused even if `action` is `Warn`.",
             items=String(doc="The name of a machine type.", min_length=1),
             semantics=ListType.SET,
         ),

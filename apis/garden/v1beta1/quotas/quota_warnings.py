@@ -12,6 +12,7 @@ from apis.garden.v1beta1.quotas.budget import (
     period_of,
     unlimited_budgets,
 )
+from apis.garden.v1beta1.quotas.enforcement import enforced_despite_warn
 from apis.meta.field_errors import MAX_ERRORS
 from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import at, dict_at
@@ -28,6 +29,7 @@ def quota_warnings(new: Object, old: Object | None) -> list[str]:
     """Returns the warnings for a valid Quota. `old` is None for a create."""
     budgets = (budget_metrics(quota, "spec") for quota in (new, old))
     found = chain(
+        _not_covered_by_warn(new, old),
         _limit_warnings(new, old),
         _new_pod_count(new, old),
         _changed_amounts(_BUDGET, *budgets),
@@ -35,6 +37,13 @@ def quota_warnings(new: Object, old: Object | None) -> list[str]:
         _changed_period(new, old),
     )
     return list(islice(found, MAX_ERRORS))
+
+
+def _not_covered_by_warn(new: Object, old: Object | None) -> Iterator[str]:
+    """Yields a warning for each field that applies although the action is Warn, unless the spec is unchanged."""
+    if new["spec"] != at(old, "spec"):
+        for field, effect in enforced_despite_warn(new).items():
+            yield f"spec.{field}: the action Warn only covers limits and budgets, so the quota still {effect}"
 
 
 def _new_pod_count(new: Object, old: Object | None) -> Iterator[str]:

@@ -178,6 +178,10 @@ def _sentences(answer: Headroom, requests: Sequence[RawQuotaRequest], *, name_bi
         terms = grant["status"]["granted"]
         end = "" if "expirationTime" in terms else ", with no end date"
         found.append(f"The request {full_name(grant)} adds {terms_words(terms, currency_of(*answer.quotas))}{end}.")
-    found += (f"{quota_name_of(quota)} only warns if you exceed it." for quota in answer.quotas if only_warns(quota))
+    found += (
+        f"{quota_name_of(quota)} only warns if you exceed a limit or budget."
+        for quota in answer.quotas
+        if only_warns(quota)
+    )
     contacts = {limit.quota_name: limit.quota["spec"].get("contact") for limit in answer.limits}
     return found + [f"Contact for {name}: {contact}" for name, contact in contacts.items() if contact]

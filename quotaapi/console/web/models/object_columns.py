@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
-from apis.garden.v1beta1.quotas.enforcement import COUNTED_BY_CLIENTS, enforcement_of
+from apis.garden.v1beta1.quotas.enforcement import COUNTED_BY_CLIENTS, enforced_despite_warn, enforcement_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import is_terminating, own_namespace, text_at
@@ -60,7 +60,7 @@ def enforcement(quota: RawAnyQuota) -> Cell:
     if condition and condition.get("reason") == NO_LIMITS:
         return Cell("Only counts")
     if condition and condition.get("reason") == QUOTA_ONLY_WARNS:
-        return Cell("Only warns")
+        return Cell("Partly enforced" if enforced_despite_warn(quota) else "Only warns")
     if condition and condition.get("reason") == CANNOT_EVICT:
         return Cell("Cannot evict", level="near")
     return _ENFORCEMENT[condition["status"]] if condition else Cell()

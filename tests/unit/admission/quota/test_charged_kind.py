@@ -4,7 +4,7 @@ import pytest
 
 from admission.attributes import Attributes
 from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.charged_kind import Cost
+from admission.quota.charged_kind import Cost, Objection
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
 from apis.garden.storage_keys import object_key
@@ -44,7 +44,7 @@ class TrialKind:
     def is_provisional(self, *_: object) -> bool:
         return False
 
-    def objections(self, *_: object) -> list[str]:
+    def objections(self, *_: object) -> list[Objection]:
         return []
 
 

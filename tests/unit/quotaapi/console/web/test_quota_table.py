@@ -85,3 +85,7 @@ def test_a_quota_for_bindings_is_marked_if_it_only_warns() -> None:
     quota["spec"]["action"] = "Warn"
 
     assert (enforcement(quota), only_warns(quota)) == (Cell("Only warns"), True)
+
+    quota["spec"]["clusterLifetimeDays"] = 7
+
+    assert enforcement(quota) == Cell("Partly enforced")
