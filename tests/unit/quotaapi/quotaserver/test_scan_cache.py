@@ -90,7 +90,7 @@ class Server:
         writes = [Put(record.key, record.body) for record in map(record_of, quotas)]
         for start in range(0, len(writes), 100):
             committed = await self.registry.backend.commit(Transaction({}, writes[start : start + 100]))
-        assert await self.registry.reflector.wait_for_revision(committed.revision, 60)
+            assert await self.registry.reflector.wait_for_revision(committed.revision, 60)
 
     async def applied(self) -> dict[str, Object]:
         page = await self.registry.served[APPLIED_QUOTA.plural].list("team", list_query(APPLIED_QUOTA, ""))
