@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-from hack.bench import fleet, servers, workloads
+from hack.bench import fleet, idle_tabs, servers, workloads
 from hack.bench.claims import ClaimComparison, ClaimScale
 from hack.bench.cluster import Installation
 from hack.bench.company import Company
@@ -34,7 +34,7 @@ _ROOT = Path(__file__).resolve().parents[2]
 
 def main() -> None:
     options = _parser().parse_args()
-    if not (options.history or options.fleet or options.events) and shutil.which("wrk") is None:
+    if not (options.history or options.tabs or options.fleet or options.events) and shutil.which("wrk") is None:
         raise BenchError("wrk is not installed (Debian: apt-get install wrk)")
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -55,8 +55,10 @@ def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
         return _of_events(options, running).tables()
     if options.fleet:
         return fleet.tables(_ROOT, options.fleet, options.fleet * options.claims_per_cluster, options.rounds)
+    company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
+    if options.tabs:
+        return idle_tabs.tables(_ROOT, options.against, company, options.tabs, options.rounds)
     if options.history:
-        company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
         return SizeAndAge(
             _ROOT, options.against, company, options.history, options.rounds, only_views=options.views
         ).tables()
@@ -163,6 +165,7 @@ def _add_benchmarks(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="measure restarts, new prices and other everyday events instead, with N pods (default %(const)s)",
     )
+    add("--tabs", type=int, metavar="N", help="measure the open start pages of N teams in a large company instead")
     add("--fleet", type=int, metavar="N", help="measure the hub of N clusters instead")
     add(
         "--history",
@@ -191,7 +194,7 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
         "--namespaces",
         type=int,
         default=2000,
-        help="with --claims, --events or --history: the number of namespaces (default %(default)s)",
+        help="with --claims, --events, --history or --tabs: the number of namespaces (default %(default)s)",
     )
     add(
         "--deployment",
@@ -209,7 +212,7 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
         help="with --meter: also measure pods that arrive at N per second (default 2 8)",
     )
     add("--claims-per-cluster", type=int, default=40, metavar="N", help="with --fleet (default %(default)s)")
-    add("--quotas", type=int, default=500, help="with --history: at least 12 (default %(default)s)")
+    add("--quotas", type=int, default=500, help="with --history or --tabs: at least 12 (default %(default)s)")
     add("--views", nargs="+", default=(), metavar="VIEW", help="with --history: only these, such as /bill or 'top -A'")
     add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")
 

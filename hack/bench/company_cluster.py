@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from hack.bench import etcd_keys, servers, workloads
 from hack.bench.cluster import Cluster, wait
-from hack.bench.company import Company
+from hack.bench.company import Company, TeamNamespace
 from hack.bench.servers import Etcd, Server
 from hack.bench.workloads import API_VERSION, Object
 from tests.helpers.network.ports import reserved_port
@@ -51,6 +51,19 @@ class CompanyCluster(Cluster):
         with servers.process(command, store.directory / "server.log", f"{url}/readyz") as pid:
             wait("the group is served", lambda: servers.is_healthy(f"{self.api.url}/apis/{API_VERSION}"))
             yield Server(name, pid, url, store.directory, store, ())
+
+    def appoint_lead(self, person: Person, home: TeamNamespace) -> None:
+        """Lets a user view one namespace, and read the reports of its team's quota."""
+        rule = {
+            "apiGroups": [API_VERSION.partition("/")[0]],
+            "resources": ["quotas/usage", "quotas/bill", "quotas/refusals"],
+            "resourceNames": [home.team],
+            "verbs": ["get"],
+        }
+        role = workloads.manifest("ClusterRole", home.team, api_version=_RBAC, rules=[rule])
+        self.request("POST", f"/apis/{_RBAC}/clusterroles", role)
+        self._bind(person, home.team, home.department)
+        self._bind(person, "quotaapi:view", home.namespace)
 
     def _store_namespaces(self, manifests: Sequence[Object]) -> None:
         """Writes directly to etcd, because the API would replace the namespaces' uids and creation times."""

@@ -152,10 +152,11 @@ class Site:
                 self.request("PATCH", FIRST_TEAM_PATH, patch)
                 self._wait_quiet()
 
-    def join_cluster(self) -> None:
+    def join_cluster(self) -> CompanyCluster:
         """Puts the server behind a kube-apiserver from now on."""
         with self.stopped():
             self._cluster = CompanyCluster(self._checkout, self.company, self.etcd, self._running)
+        return self._cluster
 
     @property
     def front(self) -> Server:
