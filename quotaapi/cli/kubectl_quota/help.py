@@ -49,7 +49,7 @@ EXAMPLES: Final = {
     },
     "refusals": {
         "-n shop": "List a namespace's refusals in the last seven days",
-        "--quota platform/research --days 30": ("List the refusals by a quota and its children in the last 30 days"),
+        "--quota platform/research --days 30": "List a department's refusals in the last 30 days",
     },
     "report": {
         "-A --unused gpu": "Find the teams with the most unused GPU quota",

@@ -14,13 +14,14 @@ from typing import Final
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.common.metric_names import canonical_name
 from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_title
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from quotaapi.console.client.calls import if_allowed
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers.quota_reader import Asker
-from quotaapi.console.readers.refusals import Exceeded, Refusal, RefusalQuery, read_refusals
+from quotaapi.console.readers.refusals import Exceeded, Refusal, RefusalQuery, read_quota_refusals, read_refusals
 
 _RECENT: Final = timedelta(days=1)
 
@@ -32,7 +33,7 @@ _URGENT: Final = timedelta(hours=1)
 class RefusalSummary:
     """The recent refusals by one quota. If the quota limits each namespace separately, they are from one namespace.
 
-    * `is_urgent` is true if any of them happened in the last hour.
+    * `is_urgent` is true if any of them happened in the last hour, and isn't resolved.
     * `example` is the latest one that has details, and `cause` is what it exceeded.
     * `restriction` is the current state of that limit or budget, if it still exists and the user can see it.
     """
@@ -85,9 +86,17 @@ def recent_query(now: datetime) -> RefusalQuery:
     return RefusalQuery(DayRange((now - _RECENT).date(), now.date()), action=Action.DENY)
 
 
-async def read_latest(asker: Asker, now: datetime, *, limit: int) -> tuple[list[Refusal], str]:
-    """Returns up to `limit` rows for `summarize`, and a warning if any may be missing. Raises KubeError."""
-    found = await if_allowed(read_refusals(asker, recent_query(now), limit=limit + 1))
+async def read_latest(
+    asker: Asker, now: datetime, *, limit: int, only: Iterable[QuotaRef] | None = None
+) -> tuple[list[Refusal], str]:
+    """Returns up to `limit` rows for `summarize`, and a warning if any may be missing. Raises KubeError.
+
+    If `only` is given, just the reports of those quotas are read.
+    """
+    if only is None:
+        found = await if_allowed(read_refusals(asker, recent_query(now), limit=limit + 1))
+    else:
+        found = await if_allowed(read_quota_refusals(asker, recent_query(now), only, limit=limit + 1))
     if found is None:
         return [], "You don't have access to refusals, so this page can't tell whether anything was refused."
     warning = ""
@@ -105,14 +114,14 @@ def summarize(refusals: Iterable[Refusal], quotas: Sequence[RawAnyQuota], now: d
     known: list[AppliedLimit | AppliedBudget] = [*applied_limits(quotas), *applied_budgets(quotas, now)]
     for restriction in known:
         restrictions[restriction.quota_name, restriction.namespace].append(restriction)
+    parents = {str(parent) for parent in map(parent_of, quotas) if parent}
     groups = defaultdict[tuple[str, str], list[Refusal]](list)
     for refusal in refusals:
         if refusal.action is Action.DENY and now - refusal.last_time < _RECENT:
             for quota in {cause.quota for cause in refusal.exceeded}:
-                is_shared = (quota, "") in restrictions
+                is_shared = quota in parents or (quota, "") in restrictions
                 groups[quota, "" if is_shared else refusal.namespace].append(refusal)
     summaries = [_summary(key[0], groups[key], restrictions[key], now) for key in sorted(groups)]
-    parents = {str(parent) for parent in map(parent_of, quotas) if parent}
     summaries.sort(key=lambda summary: (summary.cause.quota not in parents, -len(summary.namespaces)))
     return _taking_turns(summaries)
 
@@ -131,7 +140,7 @@ def _taking_turns(summaries: Iterable[RefusalSummary]) -> list[RefusalSummary]:
 def _summary(
     quota: str, refusals: Sequence[Refusal], restrictions: Iterable[AppliedLimit | AppliedBudget], now: datetime
 ) -> RefusalSummary:
-    urgent = [refusal for refusal in refusals if now - refusal.last_time < _URGENT]
+    urgent = [refusal for refusal in refusals if now - refusal.last_time < _URGENT and not refusal.is_resolved]
     example = max(urgent or refusals, key=lambda refusal: (bool(refusal.metric), refusal.last_time))
     # A higher limit wouldn't help while a budget is spent.
     cause = max((cause for cause in example.exceeded if cause.quota == quota), key=lambda cause: cause.is_budget)

@@ -2,7 +2,7 @@
 
 A user who may only read some quotas and their own namespace gets several responses, which are merged. The
 responses can overlap, so adding them up would count some refusals twice. Instead, a workload's refusals on
-one day are taken from just one response: the one with the highest count for them.
+one day are taken from just one response: the one that knows the most about them.
 """
 
 from collections import Counter
@@ -42,7 +42,8 @@ class RefusalQuery:
 
     Without a `period`, it covers the last seven days by the server's clock.
 
-    `quota`, `namespace` and `action` are optional filters. The `quota` filter includes the quota's descendants.
+    `quota`, `namespace` and `action` are optional filters. The `quota` filter includes the refusals by the quota's
+    descendants, and those by its ancestors in its namespaces.
     """
 
     period: DayRange | None = None
@@ -73,6 +74,8 @@ class Refusal:
     * `action` is Warn if the requests weren't actually refused, but were admitted with a warning.
     * `workload` is empty in a combined row. That row covers all workloads that have no row of their own.
     * `exceeded` contains the limits and budgets that were exceeded, and is never empty.
+    * `is_resolved` is true if the server says that all of those would now admit the requests.
+    * `listed_under` is the quota (`namespace/name`) whose report had this row, or empty for any other report.
     * `body` is the item as the server returned it.
     """
 
@@ -83,6 +86,8 @@ class Refusal:
     action: Action
     count: int
     last_time: datetime
+    is_resolved: bool
+    listed_under: str
     body: RawRefusal
 
     @property
@@ -136,8 +141,14 @@ async def read_managed_refusals(asker: Asker, query: RefusalQuery, *, with_teams
     return _merged(query, answers) if answers else None
 
 
+async def read_quota_refusals(asker: Asker, query: RefusalQuery, quotas: Iterable[QuotaRef], *, limit: int) -> Refusals:
+    """Like `read_refusals`, but only returns what is in the reports of these quotas."""
+    requests = (_request(replace(query, quota=quota), limit=limit) for quota in quotas)
+    return _merged(query, [await read_report(asker, request) for request in requests], limit)
+
+
 def _merged(query: RefusalQuery, answers: Sequence[Answer], limit: int = 0) -> Refusals:
-    rows = sorted(map(parse_refusal, _joined(answers)), key=lambda refusal: refusal.last_time, reverse=True)
+    rows = sorted(_joined(answers), key=lambda refusal: refusal.last_time, reverse=True)
     return Refusals(rows[: limit or None], partial_note(_coverage(query), list(map(_coverage, answers))))
 
 
@@ -157,7 +168,7 @@ async def count_by_quota(asker: Asker, query: RefusalQuery) -> dict[str, Refusal
     return {quota: RefusalCount(counts[quota, Action.DENY], counts[quota, Action.WARN]) for quota, _ in counts if quota}
 
 
-def parse_refusal(item: RawRefusal) -> Refusal:
+def parse_refusal(item: RawRefusal, listed_under: str = "") -> Refusal:
     causes: list[RawRefusal | RawExceeded] = [item, *item.get("alsoExceeded", ())]
     return Refusal(
         namespace=item["metadata"]["namespace"],
@@ -167,6 +178,8 @@ def parse_refusal(item: RawRefusal) -> Refusal:
         action=Action(item["action"]),
         count=item["count"],
         last_time=parse_rfc3339(item["lastTime"]),
+        is_resolved=item.get("resolved", False),
+        listed_under=listed_under,
         body=item,
     )
 
@@ -186,20 +199,23 @@ def _common_fields(item: RawRefusal) -> tuple[str, ...]:
     return item["metadata"]["namespace"], item["date"], item["workload"], item["action"]
 
 
-def _joined(answers: Iterable[Answer]) -> list[RawRefusal]:
+def _joined(answers: Iterable[Answer]) -> list[Refusal]:
     """Merges responses that may overlap, without counting any refusal twice."""
-    best: dict[tuple[str, ...], list[RawRefusal]] = {}
+    best: dict[tuple[str, ...], list[Refusal]] = {}
     for answer in answers:
-        groups: dict[tuple[str, ...], list[RawRefusal]] = {}
+        groups: dict[tuple[str, ...], list[Refusal]] = {}
         for item in _items(answer):
-            groups.setdefault(_common_fields(item), []).append(item)
-        for fields, items in groups.items():
-            best[fields] = max(best.get(fields, []), items, key=_requests)
-    return [item for items in best.values() for item in items]
+            groups.setdefault(_common_fields(item), []).append(parse_refusal(item, str(answer.quota or "")))
+        for fields, rows in groups.items():
+            if fields not in best or _completeness(rows) > _completeness(best[fields]):
+                best[fields] = rows
+    return [row for rows in best.values() for row in rows]
 
 
-def _requests(items: Sequence[RawRefusal]) -> int:
-    return sum(item["count"] for item in items)
+def _completeness(rows: Sequence[Refusal]) -> tuple[datetime, int, int]:
+    """Ranks one response's rows for a workload. The latest request matters most, because it may still be urgent."""
+    latest = max(row.last_time for row in rows)
+    return latest, sum(row.count for row in rows), sum(len(row.exceeded) for row in rows)
 
 
 def _request(query: RefusalQuery, *, group_by: str = "", limit: int = 0) -> ReportRequest:

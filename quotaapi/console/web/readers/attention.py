@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
 from apis.garden.v1beta1.quotas.appliedquota import with_currency
-from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
+from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from quotaapi.console.model.charged import once_each
 from quotaapi.console.model.limits import applied_budgets, is_shared
 from quotaapi.console.readers import object_reader, quota_reader
@@ -64,22 +65,21 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     budgets = applied_budgets(ledgers, now)
     short = {budget.quota_name for budget in budgets if budget.falls_short}
     evictions = await read_evictions(visit, [quota for quota in quotas if full_name(quota) in short])
-    pending = {row.name: row.pending for row in overview.rows}
     requests = await quota_reader.requests_for(visit, overview.own) or []
     scopes = (UsageQuery(quota=QuotaRef.to(quota)) for quota in quotas)
     expiring = await _expiring(visit, scopes if only_own else [UsageQuery()])
     may_bind = await visit.may("create", "secretbindings")
     clusters = await metered_clusters(visit)
     meters = await quota_reader.listed_meters(visit) or ()
-    latest, missing_refusals = await read_latest(visit, now, limit=MAX_REFUSALS)
-    refusals = summarize(latest, ledgers, now)
-    if only_own:
-        names = set(map(full_name, quotas))
-        refusals = [summary for summary in refusals if summary.cause.quota in names]
+    pending = {row.name: row.pending for row in overview.rows}
+    only = map(QuotaRef.to, quotas) if only_own else None
+    latest, missing_refusals = await read_latest(visit, now, limit=MAX_REFUSALS, only=only)
+    above = await _quotas_above(visit, quotas)
+    refusals = summarize(latest, [*ledgers, *filter(None, above.values())], now)
     items = (
         *attention.eviction_items(evictions),
         *attention.budget_items(budgets),
-        *attention.refusal_items(refusals, pending),
+        *attention.refusal_items(refusals, pending, above=above),
         *attention.limit_items(ledgers, pending),
         *attention.warning_items(overview.warnings),
         *attention.request_items(requests, now, visit.currency),
@@ -92,17 +92,30 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     return _chosen(visit, items, expiring.cut_off, missing_refusals)
 
 
+async def _quotas_above(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str, RawAppliedQuota | None]:
+    """Returns the quotas above the user's own `quotas` by `namespace/name`, each with its usage if that is known.
+
+    A department's report doesn't name its parent, but the parent also applies to the department admin's namespace.
+    """
+    above: dict[str, RawAppliedQuota | None] = {str(parent): None for parent in map(parent_of, quotas) if parent}
+    if visit.home:
+        applied = await quota_reader.listed_applied(visit, visit.home) or ()
+        above |= {quota_name_of(quota): quota for quota in applied if is_shared(quota)}
+    own = set(map(full_name, quotas))
+    return {name: quota for name, quota in above.items() if name not in own}
+
+
 async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attention:
     """Returns the issues that need attention in the user's own namespace, given its AppliedQuotas."""
     now = visit.clock()
     expiring = await _expiring(visit, [UsageQuery(namespace=visit.home)])
     latest, missing_refusals = await read_latest(visit, now, limit=MAX_REFUSALS)
-    # A team lead also sees what these quotas have refused in the team's other namespaces.
+    # A team lead also sees what was refused in the team's other namespaces.
     names = set(map(quota_name_of, applied))
     refusals = [
         summary
         for summary in summarize(latest, applied, now)
-        if summary.cause.quota in names or visit.home in summary.namespaces
+        if summary.cause.quota in names or summary.example.listed_under in names or visit.home in summary.namespaces
     ]
     items = (
         *attention.eviction_items(await read_evictions(visit, applied)),

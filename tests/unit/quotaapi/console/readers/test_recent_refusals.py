@@ -89,6 +89,15 @@ async def test_the_owner_of_two_quotas_sees_what_each_refused_in_one_namespace(w
     assert await latest(world, EACH_QUOTA) == (["both", "build", "train"], "")
 
 
+async def test_many_old_refusals_in_one_report_do_not_hide_the_latest_in_another(world: World) -> None:
+    for metric in ("cpu", "cpu", "gpu"):
+        await exceed(world, "train", metric)
+
+    rows, _ = await read_latest(cast("Asker", User(world, EACH_QUOTA)), world.now, limit=3)
+
+    assert rows[0].last_time == world.now
+
+
 @pytest.mark.parametrize(("hours", "is_missing"), [(0, True), (24, False)])
 async def test_the_user_is_told_if_recent_refusals_do_not_fit(world: World, hours: int, is_missing: bool) -> None:
     await exceed(world, "train", "gpu")

@@ -123,6 +123,17 @@ def test_every_kind_of_refusal_is_explained(refusal: Refusal, text: str) -> None
     assert item.text == text
 
 
+def test_a_resolved_refusal_does_not_hide_an_older_one_that_is_still_urgent() -> None:
+    quotas = [applied("vision", scope="shared", gpu="6/8")]
+    resolved = a_refusal("vision", workload="Job/small", resolved=True)
+
+    (alone,) = items_for(quotas, resolved)
+    (both,) = items_for(quotas, resolved, a_refusal("vision", 5))
+
+    assert (alone.rank, both.rank) == (Rank.REFUSED_EARLIER, Rank.REFUSED)
+    assert "Job/train" in both.text
+
+
 def test_a_warning_is_not_a_refusal() -> None:
     assert items_for([], a_refusal("vision", action="Warn")) == []
 
