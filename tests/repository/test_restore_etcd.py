@@ -3,7 +3,7 @@
 import hashlib
 import os
 import subprocess
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -27,7 +27,7 @@ $FAILING) exit 1 ;;
 *annotate*=true) touch annotated ;;
 *annotate*) rm annotated ;;
 *replacing-data*) [ ! -e annotated ] || echo true ;;
-*/members*) echo 3 ;;
+*/members*) echo "${MEMBERS:-3}" ;;
 *.data.id*) echo ours ;;
 *.metadata.name*) echo exists ;;
 *etcd-2*nodeName*) echo w2 ;;
@@ -45,11 +45,12 @@ class Script:
     """Runs the script in a folder with a fake kubectl, which fails for the calls that match the pattern `FAILING`."""
 
     folder: Path
+    shell: str = "sh"
 
     def run(self, *arguments: str, **faults: str) -> subprocess.CompletedProcess[str]:
         (self.folder / "calls").write_text("")
         done = subprocess.run(
-            [ROOT / "hack/restore-etcd", *arguments],
+            [self.shell, ROOT / "hack/restore-etcd", *arguments],
             cwd=self.folder,
             env={"PATH": f"{self.folder}:{os.environ['PATH']}", **faults},
             capture_output=True,
@@ -150,6 +151,17 @@ def test_a_later_failure_names_the_safe_ways_out(script: Script, failing: str, w
     assert ("old data" in done.stderr) is not script.has_called(" mv ")
     script.run("--resume")
     assert script.has_called("PAUSED-") is (RESUME in ways_out)
+
+
+@pytest.mark.parametrize("argument", ["snapshot.db", "--resume"])
+@pytest.mark.parametrize("members", ["x[$(touch ran)]", "3+PATH[$(touch ran)]", "3\n+1", "-1", "0", "010"])
+def test_the_number_of_members_is_never_evaluated(script: Script, members: str, argument: str) -> None:
+    done = replace(script, shell="bash").run(argument, MEMBERS=members)
+
+    assert not (script.folder / "ran").exists()
+    assert done.returncode == 1
+    assert "quota.garden.sapcloud.io/members" in done.stderr
+    assert not script.has_called("scale")
 
 
 def test_a_second_attempt_knows_that_the_first_has_replaced_data(script: Script) -> None:
