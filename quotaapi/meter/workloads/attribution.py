@@ -23,6 +23,7 @@ FRAMEWORKS: Final = {
     "jobset.sigs.k8s.io/jobset-name": "JobSet",
     "leaderworkerset.sigs.k8s.io/name": "LeaderWorkerSet",
     "tekton.dev/pipeline": "Pipeline",
+    "tekton.dev/task": "Task",
     "actions.github.com/scale-set-name": "RunnerScaleSet",
     "project.runner.gitlab.com/name": "GitLabProject",
     "hub.jupyter.org/username": "Notebook",

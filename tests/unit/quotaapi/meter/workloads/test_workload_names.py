@@ -72,6 +72,14 @@ def test_the_runs_of_a_pipeline_share_a_row_whether_or_not_they_have_jobs(label:
     assert {attribution_of(pod, ()).workload for pod in pods} == {workload}
 
 
+@pytest.mark.parametrize(("labels", "workload"), [({}, "Task/build"), ({"tekton.dev/pipeline": "ci"}, "Pipeline/ci")])
+def test_a_task_run_belongs_to_its_pipeline_or_else_to_its_task(labels: dict[str, str], workload: str) -> None:
+    owner = {"kind": "TaskRun", "name": "build-x7k2p", "controller": True}
+    pod = {"metadata": {"labels": {"tekton.dev/task": "build", **labels}, "ownerReferences": [owner]}}
+
+    assert attribution_of(pod, ()).workload == workload
+
+
 def test_a_pod_is_the_owner_unless_something_else_is_the_controller() -> None:
     owners = [{"kind": "Pod", "name": "driver"}, {"kind": "Job", "name": "train", "controller": True}]
 
