@@ -179,6 +179,20 @@ def test_an_installation_that_had_data_is_never_told_to_uninstall() -> None:
     assert (finding.reason, finding.commands) == ("NoStorageClass", ())
 
 
+@pytest.mark.parametrize("scheduling", [{}, status("PodScheduled", "False")], ids=["WaitForFirstConsumer", "Immediate"])
+@pytest.mark.parametrize(("waiting", "store_id"), [(3, ""), (2, ""), (1, "4711")])
+def test_a_volume_that_no_driver_provides_is_named(scheduling: Object, waiting: int, store_id: str) -> None:
+    members = with_pods(*(moved(pod(ETCD, number, {}), "") | scheduling for number in range(waiting)))
+    volumes = {**SOUND.volume_claims, **claims("Pending", *VOLUMES[:waiting])}
+    storage = {"volume_claims": volumes, "storage_classes": {"fsat"}}
+
+    (finding,) = problems(members | storage | ({} if store_id else NOT_INSTALLED))
+
+    assert mentions(str(finding), "data-0", "fsat", "driver")
+    assert "backup" not in str(finding)
+    assert ("delete pvc" in str(finding)) == (waiting == 3)
+
+
 def test_the_cause_is_printed_first_and_only_what_was_checked_is_ok(capsys) -> None:
     run_doctor(replace(SOUND, **scaled(ETCD, 0) | NO_API | SWITCH_ON))
 
