@@ -43,9 +43,14 @@ def test_the_only_built_in_roles_are_those_of_every_extension_server(objects: Ob
     }
 
 
-def test_no_account_has_a_wildcard_or_can_give_itself_more(objects: Objects) -> None:
+def test_the_only_wildcard_lets_the_servers_read_gatekeepers_constraints(objects: Objects) -> None:
+    constraints = {"apiGroups": ["constraints.gatekeeper.sh"], "resources": ["*"], "verbs": ["list", "watch"]}
+
+    assert [(account, rule) for account, rule in grants(objects) if "*" in str(rule)] == [("quotaapi", constraints)]
+
+
+def test_no_account_can_give_itself_more(objects: Objects) -> None:
     for account, rule in grants(objects):
-        assert "*" not in str(rule), account
         assert not {"bind", "escalate", "impersonate"} & set(rule["verbs"]), account
         if "rbac.authorization.k8s.io" in rule.get("apiGroups", ()):
             assert set(rule["verbs"]) <= {"get", "list", "watch"}, account

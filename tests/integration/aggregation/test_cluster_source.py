@@ -123,6 +123,18 @@ async def test_params_take_few_watches_which_end_with_their_policy(cluster, sour
     assert set(watches(source)) == {PLURALS[POLICIES]}
 
 
+async def test_params_cannot_take_all_connections(cluster, source, monkeypatch) -> None:
+    monkeypatch.setattr(cluster_params, "MAX_WATCHES", 1)
+    cluster.put(an_object(LIMIT.api_version, "Limit", "limit", "dev"))
+    await source.params(LIMIT, "dev")
+
+    with pytest.raises(StatusError, match=r"Ceiling .* maximum of 1"):
+        await source.params(ParamKind(LIMIT.api_version, "Ceiling"), "dev")
+
+    assert (await source.params(LIMIT, "dev")).objects
+    assert set(watches(source)) == {"namespaces/dev/limits"}
+
+
 async def test_params_without_a_namespace_are_for_every_namespace(cluster, source) -> None:
     cluster.put(an_object(LIMIT.api_version, "Ceiling", "ceiling"))
 

@@ -105,6 +105,7 @@ def test_only_operators_write_corrections_and_only_viewers_list_bills() -> None:
             role["metadata"]["name"]
             for role in registration(ServiceLocation(), b"")
             for rule in role.get("rules", ())
+            if {"garden.sapcloud.io", "*"} & set(rule["apiGroups"])
             if {resource, "*"} & set(rule["resources"]) and {*verbs, "*"} & set(rule["verbs"])
         }
 
@@ -132,7 +133,9 @@ def test_the_server_lists_no_secrets_and_writes_only_events_and_usage() -> None:
     roles = [named(objects, "ClusterRole", name) for name in ("quotaapi", "quotaapi:secret-reader")]
     rules = [rule for role in roles for rule in role["rules"]]
 
+    assert [rule["apiGroups"] for rule in rules if "*" in str(rule)] == [["constraints.gatekeeper.sh"]]
     assert {r: tuple(rule["verbs"]) for rule in rules for r in rule["resources"]} == {
+        "*": ("list", "watch"),
         "namespaces": ("get", "list", "watch"),
         "secrets": ("get",),
         "events": ("create",),
