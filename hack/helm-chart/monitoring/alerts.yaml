@@ -1,4 +1,5 @@
 # Alerting rules for Prometheus. To load them, see docs/tasks/monitoring.md. To respond to one, see docs/reference/alerts.md.
+# The lowest severity is `notice`, because kube-prometheus-stack doesn't send an `info` alert on its own.
 groups:
 - name: quotaapi-quotas
   rules:
@@ -21,7 +22,7 @@ groups:
       ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     for: 10m
     labels:
-      severity: info
+      severity: notice
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
@@ -47,7 +48,7 @@ groups:
       ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     for: 10m
     labels:
-      severity: info
+      severity: notice
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
@@ -81,6 +82,28 @@ groups:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}{{ with $labels.workload_namespace }}, namespace {{ . }}{{ end }}:
         {{ $value | humanizePercentage }} of the budget for {{ $labels.metric }} is spent. New work is refused, unless the quota has the action Warn.
+  - alert: QuotaRefusing
+    # It starts when three consecutive periods each have a refusal. `for` could start it long after the last one.
+    # A ReplicaSet retries only every 1,000 seconds, and a server's restart can lose a count, so it lasts for two retries.
+    # It gives way to the two alerts above that name the cause, until their refusals are too old to start it.
+    expr: |
+      (
+        (
+          sum by (quota_namespace, quota) (increase(quotaapi_quota_refusals_total{action="Deny"}[5m])) > 0
+            and sum by (quota_namespace, quota) (increase(quotaapi_quota_refusals_total{action="Deny"}[20m] offset 5m)) > 0
+            and sum by (quota_namespace, quota) (increase(quotaapi_quota_refusals_total{action="Deny"}[20m] offset 25m)) > 0
+          or
+          sum by (quota_namespace, quota) (increase(quotaapi_quota_refusals_total{action="Deny"}[35m])) > 0
+            and on (quota_namespace, quota) ALERTS{alertname="QuotaRefusing"}
+        )
+        unless on (quota_namespace, quota)
+          max_over_time(ALERTS{alertname=~"QuotaExhausted|QuotaBudgetSpent", alertstate="firing"}[10m])
+      ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
+    labels:
+      severity: warning
+    annotations:
+      summary: >-
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} keeps refusing new work. To see what and why, run `kubectl quota refusals`.
   - alert: QuotaEvictionScheduled
     # It has no `for`, because the grace period may be as short as five minutes.
     expr: |
@@ -99,7 +122,7 @@ groups:
         max by (quota_namespace, quota, workload_namespace, phase) (quotaapi_quota_request_decision_timestamp_seconds)
       ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info{notify!=""}
     labels:
-      severity: info
+      severity: notice
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, namespace {{ $labels.workload_namespace }}:
@@ -110,7 +133,7 @@ groups:
         * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_contact:info
     for: 10m
     labels:
-      severity: info
+      severity: notice
     annotations:
       summary: >-
         Quota {{ $labels.quota_namespace }}/{{ $labels.quota }}, namespace {{ $labels.workload_namespace }}:

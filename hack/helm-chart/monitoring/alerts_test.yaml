@@ -64,7 +64,7 @@ tests:
   - eval_time: 32m
     alertname: QuotaNearLimit
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: trial, quota: each, workload_namespace: blue, metric: cpu}
+    - exp_labels: {severity: notice, quota_namespace: trial, quota: each, workload_namespace: blue, metric: cpu}
       exp_annotations:
         summary: 'Quota trial/each, namespace blue: 80% of the limit for cpu is in use.'
   - eval_time: 55m
@@ -100,7 +100,7 @@ tests:
   - eval_time: 32m
     alertname: QuotaBudgetNearlySpent
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: trial, quota: each, workload_namespace: blue, metric: gpu}
+    - exp_labels: {severity: notice, quota_namespace: trial, quota: each, workload_namespace: blue, metric: gpu}
       exp_annotations:
         summary: 'Quota trial/each, namespace blue: 80% of the budget for gpu is spent.'
   - eval_time: 32m
@@ -178,7 +178,7 @@ tests:
   - eval_time: 20m
     alertname: QuotaRequestWaiting
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, workload_namespace: ci, recipient: ada@example.com}
+    - exp_labels: {severity: notice, quota_namespace: platform, quota: blue, workload_namespace: ci, recipient: ada@example.com}
       exp_annotations:
         summary: 'Quota platform/blue, namespace ci: quota requests waiting for approval: 2. To list them, run `kubectl quota requests -n platform`.'
   - eval_time: 35m
@@ -200,7 +200,7 @@ tests:
   - eval_time: 7m
     alertname: QuotaRequestDecided
     exp_alerts:
-    - exp_labels: {severity: info, quota_namespace: platform, quota: blue, workload_namespace: ci, phase: Granted, decision_time: "300", recipient: blue@example.com}
+    - exp_labels: {severity: notice, quota_namespace: platform, quota: blue, workload_namespace: ci, phase: Granted, decision_time: "300", recipient: blue@example.com}
       exp_annotations:
         summary: 'Quota platform/blue, namespace ci: a quota request was granted. For details, run `kubectl quota requests -n ci`.'
 

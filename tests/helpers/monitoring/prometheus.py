@@ -1,6 +1,7 @@
 """A real Prometheus that scrapes servers every second."""
 
 import asyncio
+import re
 import shutil
 import subprocess
 from collections.abc import Sequence
@@ -24,11 +25,14 @@ RULES = ROOT / "hack" / "helm-chart" / "monitoring" / "alerts.yaml"
 
 
 def impatient_rules() -> Sequence[Object]:
-    """Returns the rules, changed so that alerts fire at once."""
+    """Returns the rules, changed so that alerts fire at once, or within seconds."""
     groups: Sequence[Object] = yaml.safe_load(RULES.read_text())["groups"]
     for group in groups:
         for rule in group["rules"]:
             rule.pop("for", None)
+            if rule.get("alert") == "QuotaRefusing":
+                # Its delay is in its ranges and offsets, so those become seconds instead of minutes.
+                rule["expr"] = re.sub(r"(\d)m\b", r"\1s", rule["expr"])
     return groups
 
 

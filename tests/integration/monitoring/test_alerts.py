@@ -57,6 +57,12 @@ def test_promtool_finds_no_fault_in_the_rules() -> None:
     assert done.returncode == 0, (done.stdout + done.stderr).decode()
 
 
+def test_no_alert_has_the_severity_that_kube_prometheus_stack_inhibits() -> None:
+    alerts = [rule for group in impatient_rules() for rule in group["rules"] if "alert" in rule]
+
+    assert {alert["labels"]["severity"] for alert in alerts} == {"notice", "warning", "critical"}
+
+
 def old_certificate(data_dir: Path) -> Sequence[str]:
     """Options for a serving certificate that expires in ten days. It also stands for a client CA that does."""
     files = ensure_certificates(data_dir, "127.0.0.1", lambda: datetime.now(UTC))

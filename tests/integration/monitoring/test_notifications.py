@@ -1,4 +1,7 @@
-"""With the shipped rules and route, a real Prometheus and Alertmanager tell the right people, and nobody else."""
+"""With the shipped rules and route, a real Prometheus and Alertmanager tell the right people, and nobody else.
+
+Both also have kube-prometheus-stack's default inhibitions, because most users do.
+"""
 
 import asyncio
 import email
@@ -36,6 +39,23 @@ HOSTILE = (
     "#general",
 )
 
+INFO_INHIBITOR = {
+    "alert": "InfoInhibitor",
+    "expr": 'vector(1) unless on (namespace) ALERTS{severity=~"warning|critical", alertstate="firing"}',
+}
+"""It holds back `info` alerts until there is a more severe one. Ours all count as one namespace, since they have none.
+
+The stack's own rule also waits for an `info` alert to be pending, which ours never are without their delays.
+"""
+INHIBITIONS = [
+    {"source_matchers": [source], "target_matchers": [target], "equal": equal}
+    for source, target, equal in (
+        ("severity = critical", "severity =~ warning|info", ["namespace", "alertname"]),
+        ("severity = warning", "severity = info", ["namespace", "alertname"]),
+        ("alertname = InfoInhibitor", "severity = info", ["namespace"]),
+    )
+]
+
 pytestmark = [
     pytest.mark.slow,
     pytest.mark.integration,
@@ -51,6 +71,9 @@ class Inbox:
 
     def _deliver(self, recipient: str, text: str) -> None:
         self.texts[recipient] = self.texts.get(recipient, "") + text
+
+    async def receives(self, recipient: str, words: str) -> None:
+        await until(lambda: words in self.texts.get(recipient, ""), seconds=120)
 
     async def smtp(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         recipients = []
@@ -75,7 +98,7 @@ class Inbox:
         body = await request.json()
         if request.path == "/operators":
             for alert in body["alerts"]:
-                self._deliver("operators", f"{alert['labels'].get('quota')}\n")
+                self._deliver("operators", f"{alert['labels'].get('quota', alert['labels']['alertname'])}\n")
         else:
             self._deliver(body["channel"], body["attachments"][0]["text"])
         return web.json_response({"ok": True})
@@ -92,6 +115,7 @@ async def alertmanager(directory: Path, inbox: Inbox) -> AsyncIterator[int]:
             "slack_api_url": str(http.make_url("/chat")),
         }
         settings["route"] |= {"group_wait": "0s", "group_interval": "1s"}
+        settings["inhibit_rules"] = INHIBITIONS
         operators, _, chat = settings["receivers"]
         operators["webhook_configs"] = [{"url": str(http.make_url("/operators"))}]
         chat["slack_configs"][0]["http_config"]["authorization"] = {"credentials": "token"}
@@ -110,6 +134,10 @@ async def alertmanager(directory: Path, inbox: Inbox) -> AsyncIterator[int]:
         finally:
             process.kill()
             await process.wait()
+
+
+def all_rules() -> list[Object]:
+    return [*impatient_rules(), {"name": "stack", "rules": [INFO_INHIBITOR]}]
 
 
 def a_team(name: str, contact: str, **spec: object) -> Object:
@@ -167,7 +195,7 @@ async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
         await spend(api, "vision", 80.3)
         await until(lambda: api.has_settled("namespaces/garden-trial/quotas/vision"))
         port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
-        ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=impatient_rules(), alertmanager=port))
+        ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=all_rules(), alertmanager=port))
 
         async def all_are_told() -> bool:
             return (
@@ -191,12 +219,6 @@ async def test_the_approver_hears_of_requests_and_the_team_of_decisions_and_its_
     approver = "ada@example.com"
     team = "vision@example.com"
 
-    async def hears(address: str, words: str) -> None:
-        async def has_arrived() -> bool:
-            return words in inbox.texts.get(address, "")
-
-        await until(has_arrived, seconds=120)
-
     async with AsyncExitStack() as ending:
         server = ending.enter_context(ServerProcess(tmp_path / "data"))
         api = Api(await ending.enter_async_context(server.client()))
@@ -206,19 +228,52 @@ async def test_the_approver_hears_of_requests_and_the_team_of_decisions_and_its_
         await api.have(a_request(namespace="vision", quota="vision", metrics={GPU: "2"}))
         await until(lambda: api.has_settled("namespaces/garden-trial/quotas/vision"))
         port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
-        ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=impatient_rules(), alertmanager=port))
+        ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=all_rules(), alertmanager=port))
 
-        await hears(approver, "waiting for approval")
+        await inbox.receives(approver, "waiting for approval")
         # The namespace is overdrawn, although its last claim has gone.
         assert (await api.request("GET", "namespaces/vision/quotausages")).body["items"] == []
-        await hears(team, "is spent. New work is refused")
+        await inbox.receives(team, "is spent. New work is refused")
         for decision, words in (("Grant", "was granted"), ("Deny", "was denied")):
             answer = await api.request(
                 "PUT", "namespaces/vision/quotarequests/request/approval", {"decision": decision}
             )
             assert answer.status == 200, answer
-            await hears(team, words)
+            await inbox.receives(team, words)
 
     assert inbox.texts.keys() - {"operators"} == {approver, team}
     assert "waiting" not in inbox.texts[team]
     assert all("waiting for approval" in line for line in inbox.texts[approver].splitlines() if line.strip())
+
+
+async def test_notices_arrive_without_any_warning_and_refusals_below_the_limit_cause_one(tmp_path: Path) -> None:
+    inbox = Inbox()
+    approver = "ada@example.com"
+    team = "vision@example.com"
+    budget = {"metrics": {GPU: "1000"}, "period": "Once"}
+    async with AsyncExitStack() as ending:
+        server = ending.enter_context(ServerProcess(tmp_path / "data"))
+        api = Api(await ending.enter_async_context(server.client()))
+        await api.have(
+            a_team("vision", approver, notify=team, warnAtPercent=75),
+            a_team("speech", approver, notify=team, budget=budget),
+        )
+        port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
+        ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=all_rules(), alertmanager=port))
+        await inbox.receives("operators", "InfoInhibitor")
+
+        await spend(api, "speech", 90)
+        await api.have(gpus("vision", 6), a_request(namespace="vision", quota="vision", metrics={GPU: "2"}))
+        await inbox.receives(approver, "waiting for approval")
+        await api.request("PUT", "namespaces/vision/quotarequests/request/approval", {"decision": "Deny"})
+        for words in ("75% of the limit", "% of the budget", "was denied"):
+            await inbox.receives(team, words)
+
+        async def is_warned_after_another_refusal() -> bool:
+            claim = a_claim("more", {GPU: "4"}, namespace="vision", binding=None)
+            assert (await api.request("POST", "namespaces/vision/quotaclaims", claim)).status == 403
+            return "keeps refusing" in inbox.texts[team]
+
+        await until(is_warned_after_another_refusal, seconds=120)
+
+    assert "refusing" not in inbox.texts[approver]
