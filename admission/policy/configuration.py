@@ -1,6 +1,7 @@
 """Reads ValidatingAdmissionPolicies and their bindings from objects that have passed schema validation."""
 
 from collections.abc import Callable
+from typing import Final
 
 from admission.attributes import Attributes
 from admission.policy.registration.configuration_source import ConfigurationSource, Namespaces, ParamKind
@@ -12,6 +13,12 @@ from apis.meta.values import Object
 
 class PolicyConfigurationError(Exception):
     """Raised when a policy or binding can't be applied to a request."""
+
+
+class UnreadableParams(PolicyConfigurationError):
+    """Raised when this server can't read a policy's parameters. The denial's cause then has the reason `CAUSE`."""
+
+    CAUSE: Final = "UnreadableParams"
 
 
 class UnknownParamKind(Exception):
@@ -97,7 +104,7 @@ class ParamRef:
         except StatusError as error:
             if error.reason == "NotFound":
                 raise UnknownParamKind(error.message) from error
-            raise PolicyConfigurationError(error.message) from error
+            raise UnreadableParams(error.message) from error
         if params.namespaced and not namespace:
             raise PolicyConfigurationError(
                 "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"

@@ -1,7 +1,7 @@
 """Turns the results of evaluating policies into a denial, warnings, audit annotations and metrics."""
 
 from admission.attributes import Attributes
-from admission.policy.configuration import AdmissionPolicy, PolicyBinding
+from admission.policy.configuration import AdmissionPolicy, PolicyBinding, UnreadableParams
 from admission.policy.validator import FailedCheck
 from apis.meta import errors, metrics, trace
 from apis.meta.encoding import codec
@@ -27,13 +27,14 @@ class Enforcement:
 
     def __init__(self, attributes: Attributes) -> None:
         self.attributes = attributes
-        self._denial: tuple[str, str] | None = None
+        self._denial: tuple[str, str, str] | None = None
         self._annotations: dict[str, dict[str, None]] = {}
 
     def misconfigured(self, policy: AdmissionPolicy, binding: PolicyBinding | None, error: Exception) -> None:
         if not policy.ignores_errors:
             what = "policy" if binding is None else "binding"
-            self._deny(_subject(policy, binding), f"failed to configure {what}: {error}", "Invalid")
+            cause = error.CAUSE if isinstance(error, UnreadableParams) else ""
+            self._deny(_subject(policy, binding), f"failed to configure {what}: {error}", "Invalid", cause)
 
     def failed(self, policy: AdmissionPolicy, binding: PolicyBinding, check: FailedCheck) -> None:
         subject = _subject(policy, binding)
@@ -81,8 +82,8 @@ class Enforcement:
         if self._denial is not None:
             raise errors.denied_by_policy(self.attributes.resource, self.attributes.name, *self._denial)
 
-    def _deny(self, subject: str, message: str, reason: str) -> None:
-        self._denial = self._denial or (f"{subject} denied request: {message}", reason)
+    def _deny(self, subject: str, message: str, reason: str, cause: str = "") -> None:
+        self._denial = self._denial or (f"{subject} denied request: {message}", reason, cause)
 
 
 def _subject(policy: AdmissionPolicy, binding: PolicyBinding | None) -> str:

@@ -205,13 +205,14 @@ def forbidden(resource: Resource, name: str, why: str, *, causes: Sequence[Cause
     return StatusError(403, "Forbidden", message, details=details)
 
 
-def denied_by_policy(resource: Resource, name: str, why: str, reason: str) -> StatusError:
+def denied_by_policy(resource: Resource, name: str, why: str, reason: str, cause_reason: str = "") -> StatusError:
     """Returns the error for a request that a ValidatingAdmissionPolicy has denied.
 
     It is worded like a 403, but its reason and status code come from the policy's validation.
     """
     code = {"Unauthorized": 401, "Forbidden": 403, "RequestEntityTooLarge": 413}.get(reason, 422)
-    details = {**_details(resource, name), "causes": [{"message": why}]}
+    cause = {"reason": cause_reason, "message": why} if cause_reason else {"message": why}
+    details = {**_details(resource, name), "causes": [cause]}
     return StatusError(code, reason, forbidden(resource, name, why).message, details=details)
 
 

@@ -6,10 +6,12 @@ which the components depend on each other, and a check that depends on a broken 
 
     state            reads the cluster; everything else only looks at the result
     retries          adds to the state what would happen to the pods that controllers are waiting to create
+    admission_probes adds to the state whether policies and webhooks admit an access review and a Quota
     findings         defines what a check returns
     pods             explains why a pod isn't ready
     node_checks      dead nodes, and replicas that share a node
     storage_checks   etcd, the store's ID and backups
+    admission_checks policies and webhooks that block quotaapi
     serving_checks   the servers, the API, the meter, its webhook and the Jobs
     cluster_checks   a member's connection to its hub, and the hub's MeteredClusters and their gaps
     setting_checks   Meters, prices, quotas and policies

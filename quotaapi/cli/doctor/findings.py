@@ -45,6 +45,7 @@ def skipped(why: str) -> Finding:
 NEEDS_API: Final = skipped("The API is unavailable.")
 NEEDS_WEBHOOK: Final = skipped("The webhook isn't active.")
 
+EXEMPTION_GUIDE: Final = 'docs/tasks/meter.md, "Exempt quotaapi from policy engines"'
 MANUAL_METER_GUIDE: Final = 'docs/tasks/register.md, "Count pods"'
 
 TAKING_EFFECT: Final = "MeterTakingEffect"

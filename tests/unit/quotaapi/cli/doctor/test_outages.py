@@ -7,6 +7,7 @@ import pytest
 
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, NO_HEARTBEAT
 from apis.meta.values import Object
+from quotaapi.cli.doctor.admission_probes import Outcome, ProbeResult
 from quotaapi.cli.doctor.findings import Severity
 from quotaapi.cli.doctor.state import (
     CACHE_CHECK,
@@ -39,6 +40,7 @@ from tests.helpers.objects.doctor_states import (
     scaled,
     status,
     unready_meter,
+    webhook,
     with_pods,
 )
 
@@ -50,6 +52,10 @@ SWITCH_ON: Object = {
 
 def starting(health: dict[str, bool]) -> Object:
     return with_pods(pod(SERVERS, 0, {})) | {"health": {**SOUND.health, CLUSTER_CHECK: True, **health}} | NO_API
+
+
+def blocked_reviews(outcome: Outcome) -> Object:
+    return {"access_review": ProbeResult(outcome, "no label"), "other_webhooks": [webhook("policies", group="*")]}
 
 
 OUTAGES: dict[str, tuple[Object, list[str]]] = {
@@ -66,6 +72,18 @@ OUTAGES: dict[str, tuple[Object, list[str]]] = {
     "morning without etcd": (starting({STARTUP_CHECK: False, ETCD_CHECK: False}), ["reach etcd"]),
     "start without kube-apiserver": (starting({STARTUP_CHECK: False, CLUSTER_CHECK: False}), ["PodNotReady"]),
     "no certificate": (with_pods(pod(SERVERS, 0, {})) | {"secrets": set()} | NO_API, ["cronjob/quotaapi-register"]),
+    "reviews denied": (
+        blocked_reviews(Outcome.DENIED) | unready_meter(NO_HEARTBEAT),
+        ["no label", "docs/tasks/meter.md"],
+    ),
+    "reviews denied, and the meter runs elsewhere": (
+        blocked_reviews(Outcome.DENIED) | unready_meter(NO_HEARTBEAT) | {"workloads": {}},
+        ["no label"],
+    ),
+    "reviews fail": (
+        blocked_reviews(Outcome.FAILED) | starting({CLUSTER_CHECK: False}),
+        ["no label", "docs/tasks/meter.md"],
+    ),
     "meter stopped": (scaled(METER, 0), ["meter is down", "scale deploy/quotaapi-meter"]),
     "meter without image": (with_pods(pod(METER, 0, {"waiting": {"reason": "ErrImagePull"}})), ["quotaapi:typo"]),
     "meter silent": (unready_meter(NO_HEARTBEAT), ["heartbeat", "rollout restart"]),
@@ -199,4 +217,13 @@ def test_the_cause_is_printed_first_and_only_what_was_checked_is_ok(capsys) -> N
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].split()[:2] == ["error", "etcd:"]
     passed = [line.removeprefix("ok").strip() for line in lines if line.startswith("ok")]
-    assert passed == ["Installation", "Nodes", "Backups", "Jobs", "Spreading", "Network access", "Workloads"]
+    assert passed == [
+        "Installation",
+        "Nodes",
+        "Access reviews",
+        "Backups",
+        "Jobs",
+        "Spreading",
+        "Network access",
+        "Workloads",
+    ]
