@@ -136,6 +136,28 @@ async def test_pods_run_while_a_webhook_hangs_for_the_default_timeout(
 
 
 @pytest.mark.exhaustive
+async def test_while_webhooks_hang_only_a_server_without_previous_decisions_refuses_pods(
+    installation: Installation, api: Api, crowd: Crowd
+) -> None:
+    twins = Twins(installation, api, "two-servers")
+    await twins.create()
+    busy, idle = installation.servers
+
+    with busy.serving_alone():
+        idle.restart()
+        await run_a_pod(twins, "before")
+    with idle.serving_alone():
+        await twins.settle()
+        with crowd.hanging(1, 3):
+            assert (await twins.ours.request("POST", "pods", a_sized("Pod", "first", 100))).status == 503
+        await run_a_pod(twins, "first")
+
+    for number, server in enumerate(installation.servers):
+        with server.serving_alone(), crowd.hanging(1, 3):
+            await run_a_pod(twins, f"later-{number}")
+
+
+@pytest.mark.exhaustive
 async def test_the_documented_exemption_covers_the_probe_and_new_servers(
     installation: Installation, api: Api, crowd: Crowd
 ) -> None:

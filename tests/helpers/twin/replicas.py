@@ -31,6 +31,17 @@ class Replica:
             pass
 
     @contextmanager
+    def serving_alone(self) -> Iterator[None]:
+        """Sends all requests to this process. The other replicas keep running."""
+        ports = self.service.backends
+        self.service.backends = [self.process.port]
+        self.service.cut()
+        try:
+            yield
+        finally:
+            self.service.backends = ports
+
+    @contextmanager
     def stopped(self) -> Iterator[None]:
         """Stops the process gracefully, and starts it afterwards. It gets no new connections until it is ready."""
         ports = self.service.backends
