@@ -1,5 +1,6 @@
 """`quotaapi doctor` names the cause of an outage first, and gives advice that loses no data."""
 
+import shlex
 from dataclasses import replace
 from datetime import timedelta
 
@@ -209,6 +210,15 @@ def test_a_volume_that_no_driver_provides_is_named(scheduling: Object, waiting: 
     assert mentions(str(finding), "data-0", "fsat", "driver")
     assert "backup" not in str(finding)
     assert ("delete pvc" in str(finding)) == (waiting == 3)
+
+
+@pytest.mark.parametrize("key", ["quota.garden.sapcloud.io/members", "meta.helm.sh/release-name"])
+def test_an_annotation_on_etcd_cannot_add_a_command(key: str) -> None:
+    etcd = SOUND.workloads[ETCD] | {"metadata": {"annotations": {key: "x; touch ran"}}}
+
+    (finding,) = problems(NOT_INSTALLED | UNBOUND | {"workloads": {**SOUND.workloads, ETCD: etcd}})
+
+    assert "touch" not in shlex.split(" ".join(finding.commands))
 
 
 def test_the_cause_is_printed_first_and_only_what_was_checked_is_ok(capsys) -> None:
