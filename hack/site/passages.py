@@ -2,19 +2,22 @@
 
 A passage is either the text under one heading, or an *entry*, which describes one name. Entries are the items of
 definition lists (fields and flags), and the table rows that begin with a name (Helm values, metrics and alerts).
-Each entry gets an anchor, so that a search result can lead straight to it.
+Each entry gets an anchor, so that a search result can lead straight to it. The text of the links to a passage
+is searched too, because it often describes the subject in other words.
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any
+from urllib.parse import urldefrag, urljoin
 
 from bs4 import BeautifulSoup, Tag
 from sphinx.application import Sphinx
 
 from apis.meta.encoding.codec import encode
 
-Passage = dict[str, str | list[str]]
+Passage = dict[str, Any]
 
 _NAME = re.compile(r"[\w./-]+")
 _BREAK = re.compile(r"(?<=[_./,=])(?=[^_./,=])")
@@ -23,6 +26,7 @@ _MAX_UNBROKEN = 24
 
 def setup(app: Sphinx) -> None:
     passages: list[Passage] = []
+    links: dict[tuple[str, str], set[str]] = defaultdict(set)
 
     def process_page(_app: Sphinx, page: str, _template: str, context: dict[str, Any], doctree: object) -> None:
         if doctree is None or "nosearch" in app.env.metadata[page]:
@@ -31,9 +35,13 @@ def setup(app: Sphinx) -> None:
         _add_anchors(body)
         _allow_line_breaks(body)
         context["body"] = str(body)
+        for link in body.select("p a.internal"):
+            links[urldefrag(urljoin(f"{page}.html", link["href"]))].add(_text(link).lower())
         passages.extend(_take_passages(page, body))
 
     def write_index(_app: Sphinx, _error: Exception | None) -> None:
+        for passage in passages:
+            passage["links"] = " ".join(sorted(links[f"{passage['page']}.html", passage["anchor"]]))
         # Unlike a JSON file, a script also loads if the site is opened from a folder. It replaces Sphinx's own index.
         (app.outdir / "searchindex.js").write_bytes(b"const PASSAGES = %b;\n" % encode(passages))
 

@@ -149,7 +149,7 @@ def test_the_copy_button_takes_the_commands_without_prompts_and_output(site: Pat
         ("SSO", "ui"),
         ("high availability", "chart"),
         ("How do I export last month's costs to a spreadsheet?", "bill"),
-        ("Why was my pod refused?", "request-quota"),
+        ("Why was my pod rejected?", "request-quota"),
     ],
 )
 def test_a_search_finds_the_guide_before_any_decision(site: Path, browser: Browser, query: str, guide: str) -> None:

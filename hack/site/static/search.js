@@ -7,17 +7,18 @@
 
 const MAX_RESULTS = 20;
 const EXCERPT_WORDS = 40;
-const SATURATION = 1.5; // BM25's k1
+const SATURATION = 1.2; // BM25's k1
 const LENGTH_PENALTY = 0.6; // BM25's b
 const TYPICAL_LENGTH = 80; // words in a passage
 const HEADING_WEIGHT = 4;
 const TITLE_WEIGHT = 2;
-const PHRASE_WEIGHT = 0.4;
-const ENTRY_WEIGHT = 0.7;
+const LINK_WEIGHT = 1.5;
+const PHRASE_WEIGHT = 0.3;
+const ENTRY_WEIGHT = 0.8;
 // The first match applies. Guides come first, and pages for contributors last.
 const PAGE_WEIGHTS = [
   [/^docs\/(tasks\/|concepts)/, 1.15],
-  [/^docs\/(decisions|model|code-glossary|architecture|reference\/stored-format)|^(CONTRIBUTING|RELEASING)/, 0.5],
+  [/decisions|model|code-glossary|architecture|benchmarks|stored-format|CONTRIBUTING|RELEASING/, 0.5],
   [/^docs\/(gardener|reference\/(fields|commands))\/|^CHANGELOG/, 0.8],
   [/^/, 1],
 ];
@@ -25,8 +26,37 @@ const PAGE_WEIGHTS = [
 const STOP_WORDS = new Set(
   `a about am an and any are as at be been by can could did do does for from get has have how i if in into is it its me
   much my of on or our s should so t that the their them there they this to us was we what when where which will with
-  would you your`.split(/\s+/),
+  would you your happen happens`.split(/\s+/),
 );
+// The docs use one word for each concept. These are the other words that readers search for.
+const SYNONYMS = {
+  alert: "notify notification",
+  argo: "argocd",
+  bill: "invoice chargeback showback",
+  carry: "roll rollover",
+  child: "sub hierarchy hierarchical nested",
+  cost: "spend money",
+  credit: "refund",
+  csv: "excel spreadsheet",
+  divide: "split delegate",
+  evict: "kill",
+  exclude: "exempt skip",
+  more: "increase raise extra",
+  notify: "alert email slack warned",
+  off: "disable",
+  outage: "down downtime unavailable",
+  price: "rate discount",
+  refuse: "reject deny block forbidden",
+  remaining: "left",
+  renew: "reset rotate",
+  restore: "recover recovery",
+  retention: "retain kept history",
+  role: "rbac permission access",
+  several: "multi multiple",
+  sign: "login",
+  spent: "exhausted exceeded overspend",
+  unspent: "unused",
+};
 
 const stemmer = new Stemmer();
 const stems = new Map();
@@ -41,21 +71,28 @@ function termsOf(text) {
   return words.filter((word) => !STOP_WORDS.has(word)).map(stem);
 }
 
-// Counts how often a phrase, which is a list of terms, occurs in a longer list.
+// Returns a term together with the docs' own terms for it.
+function withSynonyms(term) {
+  const words = Object.keys(SYNONYMS).filter((word) => termsOf(SYNONYMS[word]).includes(term));
+  return [term, ...words.map(stem)];
+}
+
+// Counts how often a phrase occurs in a list of terms. The phrase has a list of alternatives for each position.
 function count(phrase, terms) {
-  return terms.filter((_, start) => phrase.every((term, offset) => terms[start + offset] === term)).length;
+  return terms.filter((_, start) => phrase.every((choices, offset) => choices.includes(terms[start + offset]))).length;
 }
 
 // Returns each passage's score for the query's terms, and for its pairs of adjacent terms.
 function textScores(terms) {
-  const fields = PASSAGES.map(({ title, heading, text }) => [title, heading, text].map(termsOf));
+  const fields = PASSAGES.map(({ title, heading, links, text }) => [title, heading, links, text].map(termsOf));
   const scores = PASSAGES.map(() => 0);
   const pairs = terms.slice(1).map((term, index) => [terms[index], term]);
   for (const phrase of [...terms.map((term) => [term]), ...pairs]) {
     const frequencies = fields.map(
-      ([title, heading, text]) =>
+      ([title, heading, links, text]) =>
         TITLE_WEIGHT * count(phrase, title) +
         HEADING_WEIGHT * count(phrase, heading) +
+        LINK_WEIGHT * count(phrase, links) +
         count(phrase, text) / (1 - LENGTH_PENALTY + (LENGTH_PENALTY * text.length) / TYPICAL_LENGTH),
     );
     const rarity = Math.log(1 + PASSAGES.length / (1 + frequencies.filter(Boolean).length));
@@ -74,7 +111,7 @@ function isNamed({ title, anchor, names = [] }, query) {
 }
 
 function search(query) {
-  const scores = textScores(termsOf(query));
+  const scores = textScores(termsOf(query).map(withSynonyms));
   const ranked = PASSAGES.map((passage, index) => {
     const [, pageWeight] = PAGE_WEIGHTS.find(([pattern]) => pattern.test(passage.page));
     return { ...passage, score: scores[index] * pageWeight * (passage.names ? ENTRY_WEIGHT : 1) };
@@ -119,7 +156,7 @@ function showResults(query) {
   const items = search(query).map(({ page, title, anchor, heading, text }) => {
     const href = anchor ? `${page}.html#${anchor}` : `${page}.html`;
     const link = element("a", { href }, anchor ? `${title} › ${heading}` : title);
-    return element("li", {}, link, excerpt(text, termsOf(query)));
+    return element("li", {}, link, excerpt(text, termsOf(query).flatMap(withSynonyms)));
   });
   document.querySelector("input[name=q]").value = query;
   document.querySelector("#search-results ul").replaceChildren(...items);
