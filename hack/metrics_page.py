@@ -38,7 +38,7 @@ dashboards and alerts work here, too. `group`, `version` and `component` tell th
 """
 
 _OWN = """
-## Only here
+## quotaapi's own metrics
 """
 
 _METER = """

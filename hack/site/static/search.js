@@ -14,6 +14,7 @@ const HEADING_WEIGHT = 4;
 const TITLE_WEIGHT = 2;
 const LINK_WEIGHT = 1.5;
 const PHRASE_WEIGHT = 0.3;
+const HEADING_BONUS = 0.4; // if the query has all of a heading's terms
 const ENTRY_WEIGHT = 0.8;
 // The first match applies. Guides come first, and pages for contributors last.
 const PAGE_WEIGHTS = [
@@ -26,7 +27,7 @@ const PAGE_WEIGHTS = [
 const STOP_WORDS = new Set(
   `a about am an and any are as at be been by can could did do does for from get has have how i if in into is it its me
   much my of on or our s should so t that the their them there they this to us was we what when where which will with
-  would you your happen happens`.split(/\s+/),
+  would you your why happen happens`.split(/\s+/),
 );
 // The docs use one word for each concept. These are the other words that readers search for.
 const SYNONYMS = {
@@ -35,12 +36,14 @@ const SYNONYMS = {
   bill: "invoice chargeback showback",
   carry: "roll rollover",
   child: "sub hierarchy hierarchical nested",
+  correct: "fix",
   cost: "spend money",
   credit: "refund",
   csv: "excel spreadsheet",
   divide: "split delegate",
   evict: "kill",
   exclude: "exempt skip",
+  join: "add",
   more: "increase raise extra",
   notify: "alert email slack warned",
   off: "disable",
@@ -99,7 +102,12 @@ function textScores(terms) {
     const weight = phrase.length > 1 ? PHRASE_WEIGHT * rarity : rarity;
     frequencies.forEach((frequency, index) => (scores[index] += (weight * frequency) / (SATURATION + frequency)));
   }
-  return scores;
+  const wanted = new Set(terms.flat());
+  return fields.map(([, heading], index) => {
+    // A heading of one word says little about what a longer question is after.
+    const share = heading.filter((term) => wanted.has(term)).length / Math.max(heading.length, 2);
+    return scores[index] * (1 + HEADING_BONUS * share);
+  });
 }
 
 // Returns whether the query is a page's title, or an entry's name. For a field, the end of its path is enough.
