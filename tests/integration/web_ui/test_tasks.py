@@ -165,10 +165,10 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, nam
 
 
 def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
-    site.have(a_binding(namespace=home, quota_namespace=home), a_shoot(namespace=home))
     browser.keyboard = True
     browser.open(f"{site.url}/?namespace={home}", ADMIN)
     browser.press("New quota")
+    site.have(a_binding(namespace=home, quota_namespace=home), a_shoot(namespace=home))
     browser.press("For a cloud account")
     browser.fill({"Name": "q", "Scope": "One", "cpu": "9"})
     browser.press("Create")
