@@ -85,6 +85,7 @@ groups:
   - alert: QuotaRefusing
     # It starts when three consecutive periods each have a refusal. `for` could start it long after the last one.
     # A ReplicaSet retries only every 1,000 seconds, and a server's restart can lose a count, so it lasts for two retries.
+    # After a failed scrape or a restart of Prometheus, it resumes without waiting for the next retry.
     # It gives way to the two alerts above that name the cause, until their refusals are too old to start it.
     expr: |
       (
@@ -94,7 +95,7 @@ groups:
             and sum by (quota_namespace, quota) (increase(quotaapi_quota_refusals_total{action="Deny"}[20m] offset 25m)) > 0
           or
           sum by (quota_namespace, quota) (increase(quotaapi_quota_refusals_total{action="Deny"}[35m])) > 0
-            and on (quota_namespace, quota) ALERTS{alertname="QuotaRefusing"}
+            and on (quota_namespace, quota) max_over_time(ALERTS{alertname="QuotaRefusing"}[10m])
         )
         unless on (quota_namespace, quota)
           max_over_time(ALERTS{alertname=~"QuotaExhausted|QuotaBudgetSpent", alertstate="firing"}[10m])
@@ -103,7 +104,8 @@ groups:
       severity: warning
     annotations:
       summary: >-
-        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} keeps refusing new work. To see what and why, run `kubectl quota refusals`.
+        Quota {{ $labels.quota_namespace }}/{{ $labels.quota }} keeps refusing new work.
+        To see what and why, run `kubectl quota refusals --quota {{ $labels.quota_namespace }}/{{ $labels.quota }}`.
   - alert: QuotaEvictionScheduled
     # It has no `for`, because the grace period may be as short as five minutes.
     expr: |

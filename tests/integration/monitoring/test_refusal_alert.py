@@ -45,9 +45,10 @@ class Case:
     """`warnings` has the minutes in which each alert fires. The limit is 8, and the budget 100."""
 
     counters: Sequence[Object]
-    warnings: Mapping[str, range] = field(default_factory=dict)
+    warnings: Mapping[str, Sequence[int]] = field(default_factory=dict)
     used: str = "6x180"
     spent: str = "0x180"
+    info: str = "1x180"
 
 
 REFUSING = {"QuotaRefusing": MINUTES[26:]}
@@ -72,6 +73,12 @@ CASES = {
     "a full quota that is freed": Case(
         [refusals(before(60, EVERY_MINUTE))], {"QuotaExhausted": MINUTES[10:60]}, used="8x59 4x120"
     ),
+    "a full quota that is freed, but not enough": Case(
+        [refusals(RETRIES)], {"QuotaExhausted": MINUTES[10:68], "QuotaRefusing": MINUTES[90:]}, used="8x67 6x120"
+    ),
+    "a failed scrape": Case(
+        [refusals(RETRIES)], {"QuotaRefusing": [*MINUTES[26:62], *MINUTES[63:]]}, info="1x61 stale 1x120"
+    ),
     "a spent budget": Case([refusals(RETRIES)], {"QuotaBudgetSpent": MINUTES[10:]}, spent="100x180"),
 }
 
@@ -91,7 +98,7 @@ def expectation(case: Case, minute: int) -> Object:
 def test_a_team_has_one_steady_warning_while_it_keeps_being_refused(case: Case, tmp_path: Path) -> None:
     gauges = {"used": case.used, "hard": "8x180", "budget_spent": case.spent, "budget_hard": "100x180"}
     inputs = [series(name, [values], metric="gpu") for name, values in gauges.items()]
-    inputs += [series("info", ["1x180"], contact="approver", notify="team"), *case.counters]
+    inputs += [series("info", [case.info], contact="approver", notify="team"), *case.counters]
     # Prometheus 3 leaves out the first sample of a range, so an alert can end a minute earlier.
     last_minutes = {minutes[-1] for minutes in case.warnings.values()}
     expectations = [expectation(case, minute) for minute in MINUTES if minute not in last_minutes]
