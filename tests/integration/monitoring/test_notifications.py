@@ -39,6 +39,23 @@ HOSTILE = (
     "#general",
 )
 
+APPROVER = "ada@example.com"
+TEAM = "vision@example.com"
+NOTIFICATIONS = {
+    "QuotaNearLimit": (TEAM, "vision: 75% of the limit"),
+    "QuotaBudgetNearlySpent": (TEAM, "% of the budget"),
+    "QuotaRequestWaiting": (APPROVER, "waiting for approval: 1."),
+    "QuotaRequestDecided": (TEAM, "was denied"),
+    "QuotaRefusing": (TEAM, "run `kubectl quota refusals --quota garden-trial/vision`"),
+    "QuotaExhausted": (TEAM, f"full: the limit for {GPU} has been reached"),
+    "QuotaBudgetRunsOutSoon": (TEAM, f"full: the budget for {GPU} runs out in"),
+    "QuotaBudgetSpent": (TEAM, "is spent. New work is refused"),
+    "QuotaEvictionScheduled": (TEAM, "will be evicted in namespace overdrawn: 1."),
+    "QuotaNotReady": (APPROVER, "orphan does not count all namespaces"),
+    "QuotaNotEnforced": (APPROVER, "unmetered is not being enforced"),
+}
+"""The recipient of each alert that has one, and some words of its message."""
+
 INFO_INHIBITOR = {
     "alert": "InfoInhibitor",
     "expr": 'vector(1) unless on (namespace) ALERTS{severity=~"warning|critical", alertstate="firing"}',
@@ -216,64 +233,96 @@ async def test_each_contact_is_told_about_its_own_quota(tmp_path: Path) -> None:
 
 async def test_the_approver_hears_of_requests_and_the_team_of_decisions_and_its_budget(tmp_path: Path) -> None:
     inbox = Inbox()
-    approver = "ada@example.com"
-    team = "vision@example.com"
-
     async with AsyncExitStack() as ending:
         server = ending.enter_context(ServerProcess(tmp_path / "data"))
         api = Api(await ending.enter_async_context(server.client()))
         budget = {"metrics": {GPU: "1000"}, "period": "Once"}
-        await api.have(a_team("vision", approver, notify=team, scope="project", budget=budget))
+        await api.have(a_team("vision", APPROVER, notify=TEAM, scope="project", budget=budget))
         await spend(api, "vision", 200)
         await api.have(a_request(namespace="vision", quota="vision", metrics={GPU: "2"}))
         await until(lambda: api.has_settled("namespaces/garden-trial/quotas/vision"))
         port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
         ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=all_rules(), alertmanager=port))
 
-        await inbox.receives(approver, "waiting for approval")
+        await inbox.receives(APPROVER, "waiting for approval")
         # The namespace is overdrawn, although its last claim has gone.
         assert (await api.request("GET", "namespaces/vision/quotausages")).body["items"] == []
-        await inbox.receives(team, "is spent. New work is refused")
+        await inbox.receives(TEAM, "is spent. New work is refused")
         for decision, words in (("Grant", "was granted"), ("Deny", "was denied")):
             answer = await api.request(
                 "PUT", "namespaces/vision/quotarequests/request/approval", {"decision": decision}
             )
             assert answer.status == 200, answer
-            await inbox.receives(team, words)
+            await inbox.receives(TEAM, words)
 
-    assert inbox.texts.keys() - {"operators"} == {approver, team}
-    assert "waiting" not in inbox.texts[team]
-    assert all("waiting for approval" in line for line in inbox.texts[approver].splitlines() if line.strip())
+    assert inbox.texts.keys() - {"operators"} == {APPROVER, TEAM}
+    assert "waiting" not in inbox.texts[TEAM]
+    assert all("waiting for approval" in line for line in inbox.texts[APPROVER].splitlines() if line.strip())
 
 
-async def test_notices_arrive_without_any_warning_and_refusals_below_the_limit_cause_one(tmp_path: Path) -> None:
+def a_notified_team(name: str, **spec: object) -> Object:
+    return a_team(name, APPROVER, notify=TEAM, **spec)
+
+
+def a_budget(gpu_hours: int) -> Object:
+    return {"metrics": {GPU: str(gpu_hours)}, "period": "Once"}
+
+
+async def schedule_eviction(api: Api, team: str) -> None:
+    """Spends a team's budget, and then records an eviction notice in a pod's claim, as the meter does."""
+    pod = {"cluster": "east", "resource": "pods", "name": "train"}
+    await api.have(a_claim("train", {GPU: "1"}, namespace=team, binding=None, objectRef=pod))
+    await spend(api, team, 200)
+    quota = {"namespace": "garden-trial", "name": team}
+    notice = {"quotaRef": quota, "metric": GPU, "scheduledTime": "2090-01-01T00:00:00Z"}
+    status = {"observed": {GPU: "1"}, "running": {GPU: "1"}, "eviction": notice}
+    answer = await api.patch("QuotaClaim", team, "train/status", {"status": status})
+    assert answer.status == 200, answer
+
+
+async def receive_notices(api: Api, inbox: Inbox) -> None:
+    """Causes the alerts of the lowest severity, and no others, and waits for them."""
+    await spend(api, "speech", 90)
+    await api.have(gpus("vision", 6), a_request(namespace="vision", quota="vision", metrics={GPU: "2"}))
+    await inbox.receives(*NOTIFICATIONS["QuotaRequestWaiting"])
+    await api.request("PUT", "namespaces/vision/quotarequests/request/approval", {"decision": "Deny"})
+    for alert in ("QuotaNearLimit", "QuotaBudgetNearlySpent", "QuotaRequestDecided"):
+        await inbox.receives(*NOTIFICATIONS[alert])
+
+
+async def cause_warnings(api: Api, inbox: Inbox) -> None:
+    await api.have(a_notified_team("full", budget=a_budget(100)), a_notified_team("unmetered", metrics={"pods": "1"}))
+    await api.have(gpus("full", 8))
+    answer = await api.create(a_notified_team("orphan", parentRef={"namespace": "platform", "name": "missing"}))
+    assert answer.status == 201, answer
+
+    async def is_warned_after_another_refusal() -> bool:
+        assert (await api.create(a_claim("more", {GPU: "4"}, namespace="vision", binding=None))).status == 403
+        return "keeps refusing" in inbox.texts[TEAM]
+
+    await until(is_warned_after_another_refusal, seconds=120)
+
+
+async def test_every_notification_reaches_its_recipient_despite_the_inhibitions(tmp_path: Path) -> None:
+    alerts = [rule for group in impatient_rules() for rule in group["rules"] if "alert" in rule]
+    assert NOTIFICATIONS.keys() == {rule["alert"] for rule in alerts if "recipient" in rule["expr"]}
     inbox = Inbox()
-    approver = "ada@example.com"
-    team = "vision@example.com"
-    budget = {"metrics": {GPU: "1000"}, "period": "Once"}
     async with AsyncExitStack() as ending:
         server = ending.enter_context(ServerProcess(tmp_path / "data"))
         api = Api(await ending.enter_async_context(server.client()))
-        await api.have(
-            a_team("vision", approver, notify=team, warnAtPercent=75),
-            a_team("speech", approver, notify=team, budget=budget),
-        )
+        await api.have(a_notified_team("vision", warnAtPercent=75), a_notified_team("speech", budget=a_budget(1000)))
         port = await ending.enter_async_context(alertmanager(tmp_path, inbox))
         ending.enter_context(Prometheus(tmp_path / "prometheus", [server], rules=all_rules(), alertmanager=port))
         await inbox.receives("operators", "InfoInhibitor")
 
-        await spend(api, "speech", 90)
-        await api.have(gpus("vision", 6), a_request(namespace="vision", quota="vision", metrics={GPU: "2"}))
-        await inbox.receives(approver, "waiting for approval")
-        await api.request("PUT", "namespaces/vision/quotarequests/request/approval", {"decision": "Deny"})
-        for words in ("75% of the limit", "% of the budget", "was denied"):
-            await inbox.receives(team, words)
+        # This order gives each inhibition its chance: notices come alone, and warnings follow a critical alert.
+        await receive_notices(api, inbox)
+        await api.have(a_notified_team("overdrawn", budget=a_budget(1000)))
+        await schedule_eviction(api, "overdrawn")
+        await inbox.receives(*NOTIFICATIONS["QuotaEvictionScheduled"])
+        await cause_warnings(api, inbox)
+        for recipient, words in NOTIFICATIONS.values():
+            await inbox.receives(recipient, words)
 
-        async def is_warned_after_another_refusal() -> bool:
-            claim = a_claim("more", {GPU: "4"}, namespace="vision", binding=None)
-            assert (await api.request("POST", "namespaces/vision/quotaclaims", claim)).status == 403
-            return "keeps refusing" in inbox.texts[team]
-
-        await until(is_warned_after_another_refusal, seconds=120)
-
-    assert "refusing" not in inbox.texts[approver]
+    for recipient, words in NOTIFICATIONS.values():
+        assert [address for address, text in inbox.texts.items() if words in text] == [recipient]
