@@ -74,8 +74,8 @@ class RecordedCause:
     """A limit or budget that a request exceeded.
 
     `lineage` is the path from the top-level quota down to the quota that sets the limit or budget. It is empty
-    for the maximum number of a namespace's claims, which no quota sets. `descendants` are the quotas below that
-    quota that selected the namespace. There are at most `selection.MAX_CHILD_QUOTAS` of them.
+    for the maximum number of a namespace's claims or quotas, which no quota sets. `descendants` are the quotas below
+    that quota that selected the namespace. There are at most `selection.MAX_CHILD_QUOTAS` of them.
     """
 
     lineage: tuple[QuotaIdentity, ...]
@@ -242,7 +242,7 @@ class Excess:
         amounts: dict[str, Nanos] = {}
         for shortage in (*self.refused, *self.tolerated):
             is_named = (self._lineage(shortage), shortage.name) in named
-            if is_named and not isinstance(shortage, ExhaustedBudget):
+            if is_named and not isinstance(shortage, ExhaustedBudget) and shortage.requested:
                 amounts[shortage.name] = max(shortage.requested, amounts.get(shortage.name, ZERO))
         return Tally(1, now, amounts)
 

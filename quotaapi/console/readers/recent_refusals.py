@@ -60,7 +60,7 @@ class RefusalSummary:
         if not self.cause.metric:
             return "Various limits"
         if not self.cause.quota:
-            return "Too many objects in the namespace"
+            return self.cause.source
         return metric_title(self.cause.metric, before="budget" if self.cause.is_budget else "limit")
 
     def attempts(self, here: str = "") -> str:

@@ -14,7 +14,7 @@ from typing import Final, cast
 from apis.garden.v1beta1.common.amounts import readable
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.common.quota_ref import QuotaRef, referenced_name
-from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED
+from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED, TOO_MANY_QUOTAS
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
 from apis.garden.v1beta1.reports.refusal import REFUSAL
@@ -56,15 +56,24 @@ class RefusalQuery:
 class Exceeded:
     """A limit or a budget that was exceeded.
 
-    `quota` has the form `namespace/name`, and is empty for the maximum number of a namespace's claims. `metric` is
-    empty in the row that combines the refusals of several workloads. `max_requested` is the largest amount that one
-    request asked for, ready for display, or "" if the server reports none.
+    `quota` has the form `namespace/name`, and is empty for the maximum number of a namespace's claims or quotas.
+    `metric` is empty in the row that combines the refusals of several workloads. `max_requested` is the largest amount
+    that one request asked for, ready for display, or "" if the server reports none.
     """
 
     quota: str
     metric: str
     is_budget: bool
     max_requested: str = ""
+
+    @property
+    def source(self) -> str:
+        """The quota's name, or else a description of the maximum that the namespace has exceeded."""
+        if self.quota:
+            return self.quota
+        if self.metric == TOO_MANY_QUOTAS.name:
+            return "Too many quotas select the namespace"
+        return "Too many objects in the namespace"
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from admission.quota.model.selection import MAX_CHILD_QUOTAS
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_quota, a_request
@@ -116,3 +117,24 @@ def test_a_refusal_stops_being_urgent_once_a_grant_leaves_enough(site, capsys) -
 
         assert [text for text in badges if "Refused" in text] == [badge]
         assert ("Job/rank" in first_lines(site, capsys, user, "shop")) == (badge == "Refused")
+
+
+def test_a_team_sees_that_too_many_quotas_select_its_namespace(site, capsys) -> None:
+    user = site.user("view@crowded")
+    site.have(a_shared_quota("platform/sales", {}, team="crowded"))
+    for number in range(MAX_CHILD_QUOTAS + 1):
+        site.have(a_shared_quota(f"sales/team-{number}", {}, "platform/sales", team="crowded"))
+    site.cluster.add_namespace("crowded", labels={"team": "crowded"})
+
+    refuse(site, "crowded", "forecast", {GPU: "1"})
+    wait_until(lambda: site.api("GET", "namespaces/crowded/refusals").json()["items"])
+
+    page = Reader(site.url, user, "/?namespace=crowded")
+    for text in (page.texts(".items li")[0], page.text("refusals"), first_lines(site, capsys, user, "crowded")):
+        assert mentions(text, "Too many quotas", "Job/forecast")
+        assert "0 quotas" not in text
+    assert page.texts(".items .over") == ["Refused"]
+    assert site.plugin(user, "refusals", home="crowded") == 0
+    advice = capsys.readouterr().err
+    assert "selectors" in advice
+    assert "quotaclaims" not in advice

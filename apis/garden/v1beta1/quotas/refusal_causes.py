@@ -193,6 +193,9 @@ class TooFastForBudget(_QuotaMetric):
 
 Shortage = ExceededLimit | ExhaustedBudget | TooFastForBudget
 
+TOO_MANY_QUOTAS: Final = ExceededLimit(QuotaRef("", ""), "quotas", "DecimalSI", ZERO, ZERO, ZERO)
+"""Stands for the maximum number of a namespace's quotas in the record of refusals. It has no quota and no amounts."""
+
 
 def exceeded_claim_bound(requested: int, used: int, limited: int) -> ExceededLimit:
     """Returns the maximum number of a namespace's claims as an exceeded limit whose quota has no name."""

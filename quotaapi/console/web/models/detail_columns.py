@@ -97,9 +97,7 @@ def _exceeded_cell(row: Refusal) -> Cell:
         for cause in row.exceeded
         if cause.metric
     )
-    quotas = (
-        cause.quota or "Too many objects in the namespace" for cause in row.exceeded if cause.quota or cause.metric
-    )
+    quotas = (cause.source for cause in row.exceeded if cause.quota or cause.metric)
     return Cell(", ".join(dict.fromkeys(nouns)) or "Various limits", note=", ".join(dict.fromkeys(quotas)))
 
 

@@ -6,7 +6,7 @@ The check is the one that admission uses, so it includes grants, renewed budgets
 A resolved refusal no longer asks for attention, so any doubt leaves it unresolved:
 
 * The row doesn't name all causes, or lacks their amounts.
-* The cause is not a quota, but the maximum number of claims.
+* The cause is not a quota, but the maximum number of a namespace's claims or quotas.
 * The quota was deleted, or no longer selects the namespace. Another one may have taken its place.
 
 Nothing is stored, so a refusal becomes unresolved again if the quota fills up.
