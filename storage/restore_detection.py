@@ -13,8 +13,9 @@ a restore:
    guarded keys, namely the one that was written most recently. A watch that resumes checks the last write
    that the cache received, and so does a client's watch before its final bookmark.
 
-A deletion has no write ID, but it never comes alone. If a Txn overwrites no value, it writes its epoch key (see
-`Group.bumps_epoch`). Only the keys of expired leases disappear without a write, and no client watches those.
+A deletion has no write ID, but it never comes alone. If a Txn overwrites no cached value, it writes its epoch key (see
+`Group.bumps_epoch`). So even a cache that was only just loaded has a write of the newest Txn. Only the keys of expired
+leases disappear without a write, and no client watches those.
 
 After a restore, the watch cache has to be reloaded. The checks for etcd's watches raise Expired, which makes the
 reflector reload it. The other checks call `RestoreDetector.on_restore`.

@@ -15,6 +15,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from apis.meta.storage.bases import without_base
+from apis.meta.storage.keys import UNCACHED
 from apis.meta.storage.record import POSITIONS, Record
 from apis.meta.storage.transaction import Committed, Put, TooLarge, Transaction, TransactionError
 from storage import versioner
@@ -69,7 +70,7 @@ class Pending:
     is a pair of its complete JSON and None.
     """
     replaces: bool
-    """Whether the transaction overwrites an existing key."""
+    """Whether the transaction overwrites a key that the watch cache keeps."""
     size: int
     """An upper bound on the transaction's size in bytes, as etcd counts it."""
 
@@ -113,9 +114,14 @@ def prepare(
         written=written,
         compares={key: compare(names[key], revision) for key, revision in guards.items()},
         writes=writes,
-        replaces=any(isinstance(change, Put) and guards[change.key] for change in transaction.writes),
+        replaces=_overwrites_cached_key(transaction),
         size=size,
     )
+
+
+def _overwrites_cached_key(transaction: Transaction) -> bool:
+    keys = (write.key for write in transaction.writes if isinstance(write, Put))
+    return any(transaction.guards[key] and not key.startswith(UNCACHED) for key in keys)
 
 
 def compare(name: bytes, revision: int) -> bytes:
@@ -160,7 +166,8 @@ class Group:
         group only deletes keys, no stored value would contain the Txn's ID to show that it was applied.
 
         A group that overwrites a value has neither problem, because the old revision never comes back, and
-        the new value contains the ID.
+        the new value contains the ID. Uncached values don't count, however, because a load of the watch cache
+        has to find the newest Txn's ID (see `storage.restore_detection`).
         """
         return bool(self.written) and not self.replaces
 

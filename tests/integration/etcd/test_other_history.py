@@ -1,21 +1,25 @@
 """A restored etcd hands out the same revisions again, with other contents."""
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import aclosing, asynccontextmanager
 from pathlib import Path
 from unittest.mock import Mock
 
 import pytest
 
-from apis.meta.storage.transaction import Committed, OutcomeUnknown, Unavailable
+from apis.meta.storage.keys import UNCACHED
+from apis.meta.storage.transaction import Committed, Delete, OutcomeUnknown, Put, Transaction, Unavailable
+from storage.etcd.attempt import Epoch
 from storage.etcd.compaction import Compaction
+from storage.etcd.leases import EtcdLeases
+from storage.etcd.store import EtcdStore
 from storage.interface import Expired
 from tests.helpers.etcd.inspection import Backup
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.stacks import EtcdStack, etcd_stack
 from tests.helpers.etcd.storage_kit import deleting
-from tests.helpers.etcd.transactions import create, update
+from tests.helpers.etcd.transactions import body, create, update
 from tests.helpers.network.fault_proxy import fault_proxy
 
 pytestmark = pytest.mark.integration
@@ -200,6 +204,55 @@ async def test_a_restore_that_only_loses_a_deletion_is_noticed(own_etcd: EtcdPro
 
         assert not await store.confirm_history()
         store.restores.on_restore.assert_called_once()
+
+
+async def test_a_load_vouches_for_a_deletion_that_only_overwrote_an_uncached_key(own_etcd: EtcdProcess) -> None:
+    """A load sees neither of the two keys. Unrelated transactions can share a Txn in this way."""
+    day = f"{UNCACHED}days/one"
+    async with etcd_stack(own_etcd.endpoint) as stack:
+        store = stack.store
+        created = await stack.commits.commit(create("key", day))
+        backup = await asyncio.to_thread(Backup, own_etcd)
+        guards = dict.fromkeys(("key", day), created.revision)
+        await stack.commits.commit(Transaction(guards, [Delete("key"), Put(day, body())]))
+        loaded = await store.range("", end_before=UNCACHED)
+        assert await store.confirm_history()
+
+        await asyncio.to_thread(backup.restore)
+        while await store.write_progress_key() <= loaded.revision:
+            pass
+
+        assert not await store.confirm_history()
+        with pytest.raises(Expired):
+            await anext(store.events(loaded.revision))
+
+
+async def bump_epoch(store: EtcdStore) -> None:
+    await Epoch(store, "server").bump(timeout_seconds=60)
+
+
+async def become_leader(store: EtcdStore) -> None:
+    leases = EtcdLeases(store)
+    await leases.take("leader", await leases.grant(3600), b"{}")
+
+
+@pytest.mark.parametrize("write", [bump_epoch, become_leader])
+async def test_repeating_the_last_write_does_not_hide_a_restore(
+    own_etcd: EtcdProcess, write: Callable[[EtcdStore], Awaitable[None]]
+) -> None:
+    """Servers write these keys whenever etcd comes back, so both histories can have one at the same revision."""
+    async with etcd_stack(own_etcd.endpoint) as stack:
+        store = stack.store
+        backup = await asyncio.to_thread(Backup, own_etcd)
+        await write(store)
+        loaded = await store.range("")
+        assert await store.confirm_history()
+
+        await asyncio.to_thread(backup.restore)
+        await write(store)
+
+        assert await store.current_revision() == loaded.revision
+        assert not await store.confirm_history()
 
 
 async def test_compaction_neither_hides_a_restore_nor_looks_like_one(own_etcd: EtcdProcess, tmp_path: Path) -> None:
