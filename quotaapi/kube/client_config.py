@@ -1,8 +1,9 @@
 """Configures the `kubernetes` library's client from kubeconfig files or a pod's service account."""
 
+import asyncio
 import os
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -19,6 +20,11 @@ from quotaapi.kube.kubeconfig import Context, Kubeconfig, Overrides, impersonati
 from quotaapi.kube.proxy import proxy_for
 
 CONNECTIONS: Final = 100
+"""The maximum number of connections that a client's requests use at once.
+
+Watches don't count. Each keeps its connection, and the cluster's configuration decides how many there are, so they
+could leave none for requests such as access reviews.
+"""
 
 _POD_NAMESPACE: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount/namespace")
 
@@ -29,7 +35,9 @@ class PooledClient(ApiClient):
     def __init__(self, configuration: Configuration) -> None:
         super().__init__(configuration)
         self.user_agent = "quotaapi"
-        self.pool = ConnectionPool(limit=self.rest_client.maxsize, ssl=self.rest_client.ssl_context)
+        self.pool = ConnectionPool(limit=0, ssl=self.rest_client.ssl_context)
+        limit = self.rest_client.maxsize
+        self.request_slots = asyncio.Semaphore(limit) if limit else nullcontext()
         self.rest_client.configuration.client_session_kwargs["connector"] = self.pool
         self.active_requests = 0
 
@@ -85,8 +93,8 @@ async def _configuration(context: Context) -> Configuration:
 def new_configuration(connections: int, headers: Sequence[tuple[str, str]] = ()) -> Configuration:
     """Returns a client configuration for the `kubernetes` library.
 
-    `connections` is the maximum number of connections, or 0 for no limit. `headers` are sent with every
-    request.
+    `connections` is the maximum number of connections apart from watches, or 0 for no limit. `headers` are sent with
+    every request.
     """
     configuration = Configuration(
         connection_pool_maxsize=connections,

@@ -28,8 +28,6 @@ from quotaapi.kube.review_cache import TTL_SECONDS, ReviewCache
 
 SEPARATE_NAMESPACES: Final = 3
 """The number of namespaces per kind that get a watch of their own."""
-MAX_WATCHES: Final = 64
-"""Gatekeeper needs a watch for each template. Without a maximum, they could leave no connection for access reviews."""
 SYNC_SECONDS: Final = 10.0
 """How long a request waits for an informer's initial list."""
 _DISCOVERED_KINDS: Final = 1000
@@ -94,11 +92,6 @@ class ClusterParams:
         if not namespace or (path not in watches and len(watches) >= SEPARATE_NAMESPACES):
             path = f"{_root(kind)}/{plural}"
         if path not in watches:
-            if sum(map(len, self._watches.values())) >= MAX_WATCHES:
-                raise errors.service_unavailable(
-                    f"paramKind {kind.kind} cannot be read, because quotaapi already has its maximum of {MAX_WATCHES} "
-                    "watches for params: limit some policies to other API groups, and restart quotaapi's servers"
-                )
             informer = ClusterCollection(self._client, path)
             watches[path] = (informer, self._spawn(informer.run()))
         return watches[path][0]

@@ -13,9 +13,11 @@ from quotaapi.apiserver.admission_sources import cluster_params
 from quotaapi.apiserver.admission_sources.cluster_source import ClusterSource
 from quotaapi.apiserver.composition.secure_serving import ClusterTasks
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.client_config import CONNECTIONS
 from quotaapi.quotaserver.resource_quotas import RESOURCE_QUOTAS, ClusterResourceQuotas
 from tests.helpers.facts import mentions
-from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.fakes.admission_objects import DISCOVERY, KINDS
+from tests.helpers.fakes.host_cluster import ACCESS_REVIEWS, Cluster
 from tests.helpers.objects.admission_configurations import a_policy, a_resource_quota, an_object
 from tests.helpers.server.aggregated import kubeconfig
 from tests.helpers.waiting import until
@@ -30,14 +32,19 @@ def cluster(authorities) -> Iterator[Cluster]:
 
 
 @pytest.fixture
-async def source(cluster, authorities, tmp_path) -> AsyncIterator[ClusterSource]:
+async def client(cluster, authorities, tmp_path) -> AsyncIterator[KubeClient]:
     config = kubeconfig(tmp_path, cluster, authorities.kube)
     client = await KubeClient.connect(config, time.monotonic)
+    yield client
+    await client.close()
+
+
+@pytest.fixture
+async def source(client) -> AsyncIterator[ClusterSource]:
     async with asyncio.TaskGroup() as group:
         tasks = ClusterTasks(group)
         yield ClusterSource(client, tasks.spawn)
         tasks.cancel()
-    await client.close()
 
 
 def follow(source: ClusterSource) -> list[str]:
@@ -123,16 +130,23 @@ async def test_params_take_few_watches_which_end_with_their_policy(cluster, sour
     assert set(watches(source)) == {PLURALS[POLICIES]}
 
 
-async def test_params_cannot_take_all_connections(cluster, source, monkeypatch) -> None:
-    monkeypatch.setattr(cluster_params, "MAX_WATCHES", 1)
-    cluster.put(an_object(LIMIT.api_version, "Limit", "limit", "dev"))
-    await source.params(LIMIT, "dev")
+@pytest.mark.slow
+async def test_more_param_kinds_than_connections_hold_up_no_access_review(cluster, client, source, monkeypatch) -> None:
+    """Gatekeeper has a kind for each template."""
+    api_version = "constraints.gatekeeper.sh/v1"
+    kinds = {f"rule{number}s": f"Rule{number}" for number in range(CONNECTIONS + 10)}
+    resources = [{"name": name, "kind": kind, "namespaced": False, "verbs": ["watch"]} for name, kind in kinds.items()]
+    monkeypatch.setitem(DISCOVERY, f"/apis/{api_version}", resources)
+    for plural, kind in kinds.items():
+        monkeypatch.setitem(KINDS, plural, (api_version, kind))
+        cluster.put(an_object(api_version, kind, "constraint"))
 
-    with pytest.raises(StatusError, match=r"Ceiling .* maximum of 1"):
-        await source.params(ParamKind(LIMIT.api_version, "Ceiling"), "dev")
+    for kind in kinds.values():
+        assert (await source.params(ParamKind(api_version, kind), "dev")).objects
+    await until(lambda: all(cluster.asked[plural] >= 2 for plural in kinds))  # a list and a watch
 
-    assert (await source.params(LIMIT, "dev")).objects
-    assert set(watches(source)) == {"namespaces/dev/limits"}
+    review = await client.request("POST", f"/apis/authorization.k8s.io/v1/{ACCESS_REVIEWS}", {"spec": {"user": "ada"}})
+    assert review.body["status"]["allowed"]
 
 
 async def test_params_without_a_namespace_are_for_every_namespace(cluster, source) -> None:
