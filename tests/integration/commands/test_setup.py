@@ -182,7 +182,7 @@ def test_only_a_user_gets_the_ranges_if_a_locked_version_is_gone(clone: Clone) -
 
     assert clone.setup()[-2:] == ["pip . from ranges", "pip .[etcd,test] from ranges"]
     assert "a locked version isn't available" in clone.output
-    assert "hack/lock --upgrade" in clone.refusal(CI="true")
+    assert "hack/lock --upgrade" in clone.refusal(CI="true").splitlines()[-1]
 
 
 def test_a_wrong_hash_fails_for_a_user_too(clone: Clone) -> None:
