@@ -150,6 +150,8 @@ def test_the_copy_button_takes_the_commands_without_prompts_and_output(site: Pat
         ("high availability", "chart"),
         ("How do I export last month's costs to a spreadsheet?", "bill"),
         ("Why was my pod rejected?", "request-quota"),
+        ("exceeded quota", "request-quota"),
+        ("gpu limit", "quotas"),
     ],
 )
 def test_a_search_finds_the_guide_before_any_decision(site: Path, browser: Browser, query: str, guide: str) -> None:
