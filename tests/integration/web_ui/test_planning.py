@@ -120,6 +120,13 @@ def test_the_plugin_ranks_the_quotas_that_existed_in_an_earlier_period(site, cap
     assert site.plugin(ADMIN, "report", "-A", "--unused=memory", "--month=2090-11") == 1
 
 
+@pytest.mark.parametrize(("scope", "has_parent"), [("-A", True), ("--quota=lab/busy", False)])
+def test_the_plugin_explains_a_parents_unused_quota(site, capsys, scope: str, has_parent: bool) -> None:
+    assert site.plugin(ADMIN, "report", scope, "--unused=gpu", "--month=2090-11") == 0
+
+    assert ("children" in capsys.readouterr().err) == has_parent
+
+
 def test_a_restored_quota_that_was_idle_on_the_first_day_is_averaged_over_the_whole_period(site, capsys) -> None:
     period = ("--from=2090-10-22", "--to=2090-12-10")
 

@@ -40,6 +40,8 @@ async def unused_rows(session: Session, bills: Sequence[Bill], word: str, *, for
     if others := [_argument(name) for name in similar if name != metric]:
         note(f"This shows {_argument(metric)}. There are also limits for {', '.join(others)}.")
     quotas = {name: use for part in found if part.metric == metric for name, use in part.quotas.items()}
+    if any(use.unused_by_children for use in quotas.values()):
+        note("A parent's unused quota leaves out what its children already show as unused.")
     noun = exported_name(metric) if for_export else metric_noun(metric, similar)
     return [
         {
