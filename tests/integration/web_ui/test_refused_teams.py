@@ -13,6 +13,7 @@ from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_quota, a_request
 from tests.helpers.ui.installation import ADMIN, Installation, installed
+from tests.helpers.ui.notices import ERROR
 from tests.helpers.ui.reader import Reader
 from tests.helpers.ui.team_setup import TEAM_REPORTS
 from tests.helpers.waiting import wait_until
@@ -104,6 +105,11 @@ def test_the_overview_of_some_quotas_has_the_refusals_by_their_parent(site, user
     assert "speech" not in page.text("attention")
 
 
+@pytest.mark.parametrize(("user", "path"), [(ADMIN, "/?namespace=safety-train"), (LEAD, "/quotas/research/safety")])
+def test_the_page_of_a_namespace_or_quota_has_a_notice_about_an_urgent_refusal(site, user: str, path: str) -> None:
+    Reader(site.url, user, path).shows(ERROR, "platform/research", "Job/evaluate", "4 GPUs")
+
+
 def test_a_refusal_stops_being_urgent_once_a_grant_leaves_enough(site, capsys) -> None:
     user = site.user("view@shop")
     for name, gpus, badge in (("leaves-7", "1", "Refused"), ("leaves-10", "3", "Refused earlier")):
@@ -117,6 +123,7 @@ def test_a_refusal_stops_being_urgent_once_a_grant_leaves_enough(site, capsys) -
 
         assert [text for text in badges if "Refused" in text] == [badge]
         assert ("Job/rank" in first_lines(site, capsys, user, "shop")) == (badge == "Refused")
+        assert bool(Reader(site.url, user, "/namespaces/shop").select("#refused")) == (badge == "Refused")
 
 
 def test_a_team_sees_that_too_many_quotas_select_its_namespace(site, capsys) -> None:

@@ -60,6 +60,7 @@ async def quota_detail(visit: Visit) -> Screen:
     charged = await object_reader.charged(visit, scope) if found.usage and not found.is_large else None
     selected, unknown_labels = await read_selection(visit, quota, found)
     trees = await read_trees(visit, [quota])
+    refusals, urgent = await enforcement.refusals(visit, RefusalQuery(quota=QuotaRef.to(quota)))
     return Screen(
         "quota",
         found=found,
@@ -73,7 +74,8 @@ async def quota_detail(visit: Visit) -> Screen:
         enforced=enforced or {"status": "Unknown", "message": ""},
         in_use=found.usage.total if found.usage and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),
-        refusals=await enforcement.refusals(visit, RefusalQuery(quota=QuotaRef.to(quota))),
+        refusals=refusals,
+        urgent=urgent,
         evictions=await enforcement.evictions(visit, [quota], namespace=True),
         history=await charts.of_quota(visit, quota, only_total=found.is_large),
         namespaces=None if found.applied is None else _namespaces(visit, fullness, found),
@@ -149,13 +151,15 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     quota_namespaces = {quota_of(quota).namespace for quota in applied}
     budgets = tightest_budgets(applied_budgets(applied, visit.clock()))
     present = await present_usage.of_namespace(visit, namespace) if applied else None
+    refusals, urgent = await enforcement.refusals(visit, RefusalQuery(namespace=namespace))
     return Screen(
         "namespace",
         namespace=namespace,
         quotas=applied,
         in_use=present.total if present else None,
         budget_charts=await budget_charts.of_budgets(visit, budgets),
-        refusals=await enforcement.refusals(visit, RefusalQuery(namespace=namespace)),
+        refusals=refusals,
+        urgent=urgent,
         evictions=await enforcement.evictions(visit, applied, namespace=False),
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
         history=await charts.of_namespace(visit, namespace, applied),
