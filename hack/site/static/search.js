@@ -65,7 +65,8 @@ const stemmer = new Stemmer();
 const stems = new Map();
 
 function stem(word) {
-  if (!stems.has(word)) stems.set(word, stemmer.stemWord(word));
+  // The stemmer takes "CPUs" and "GPUs" for singulars, like "status".
+  if (!stems.has(word)) stems.set(word, stemmer.stemWord(word.replace(/pus$/, "pu")));
   return stems.get(word);
 }
 
