@@ -12,8 +12,8 @@ import pytest
 
 from tests.helpers.waiting import idle, until
 
-NOW = datetime(2031, 3, 10, 12, tzinfo=UTC)
-"""The time of day for tests that need any fixed one."""
+NOW = datetime(2090, 3, 10, 12, tzinfo=UTC)
+"""A fixed time for tests that need no particular one. The real date will not catch up with it."""
 
 _T = TypeVar("_T")
 

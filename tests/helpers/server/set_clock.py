@@ -1,12 +1,14 @@
-"""Lets a test control the clock of a server. When run as a program, this module is `quotaapi serve` with that clock."""
+"""Lets a test control the clock of a server or of the web UI. As a program, this module runs them with it."""
 
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
+from functools import partial
 from pathlib import Path
 from unittest.mock import patch
 
+from apis.meta.clock import Clock
 from tests.helpers.server.process import ServerProcess
 
 _CENTURY = timedelta(days=36500)
@@ -50,18 +52,31 @@ class SetClock:
         return ServerProcess(data_dir, etcd_servers=etcd_url, arguments=arguments, program=program)
 
 
-def serve(path: str, ahead_seconds: str, _command: str, *arguments: str) -> int:
+def _serve(arguments: Sequence[str], clock: Clock, *, has_meter: bool) -> int:
     from admission.enforcement import heartbeats
     from quotaapi.cli.serve.command import run
 
+    with patch.multiple(heartbeats, TIMEOUT=_CENTURY, STOP_AFTER=_CENTURY) if has_meter else nullcontext():
+        return run(arguments, clock)
+
+
+def _ui(arguments: Sequence[str], clock: Clock) -> int:
+    from quotaapi.__main__ import main
+    from quotaapi.console.web.application import application
+
+    with patch("quotaapi.cli.ui_server.application", partial(application, clock=clock)):
+        return main(["ui", *arguments])
+
+
+def serve(path: str, ahead_seconds: str, command: str, *arguments: str) -> int:
     def clock() -> datetime:
         text = Path(path).read_text()
         now = datetime.fromisoformat(text) if text else datetime.now(UTC)
         return now + timedelta(seconds=int(ahead_seconds))
 
-    has_meter = Path(path).with_suffix(".meter").exists()
-    with patch.multiple(heartbeats, TIMEOUT=_CENTURY, STOP_AFTER=_CENTURY) if has_meter else nullcontext():
-        return run(arguments, clock)
+    if command == "ui":
+        return _ui(arguments, clock)
+    return _serve(arguments, clock, has_meter=Path(path).with_suffix(".meter").exists())
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 import os
 import signal
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
@@ -42,11 +42,11 @@ def fetch(method: str, url: str, token: str = "", **options: Any) -> requests.Re
 
 
 @contextmanager
-def running_ui(*arguments: str) -> Iterator[str]:
+def running_ui(*arguments: str, program: Sequence[str] = ("-m", "quotaapi")) -> Iterator[str]:
     """Runs `quotaapi ui`, and yields the address that it prints."""
     reading, writing = os.pipe()
     with open(reading) as lines:
-        process = python.start(["-m", "quotaapi", "ui", *arguments], stdout=writing, stderr=2)
+        process = python.start([*program, "ui", *arguments], stdout=writing, stderr=2)
         os.close(writing)
         try:
             assert lines.readline().startswith("The web UI for")
@@ -170,7 +170,10 @@ class Installation:
 
 
 @contextmanager
-def installed(directory: Path, **server_options: Any) -> Iterator[Installation]:
+def installed(
+    directory: Path, *, program: Sequence[str] = ("-m", "quotaapi"), **server_options: Any
+) -> Iterator[Installation]:
+    """Runs a server and the web UI. To control the clock of both, pass the `program` of a SetClock."""
     authorities = Authorities(directory)
     cluster = AggregatingCluster(authorities.kube)
     cluster.may = _allowed
@@ -182,6 +185,7 @@ def installed(directory: Path, **server_options: Any) -> Iterator[Installation]:
             authorities=authorities,
             kubeconfig=kubeconfig(directory, cluster, authorities.kube),
             etcd_servers=etcd.endpoint,
+            program=program,
             **server_options,
         )
         address = f"127.0.0.1:{reserved.getsockname()[1]}"
@@ -189,7 +193,7 @@ def installed(directory: Path, **server_options: Any) -> Iterator[Installation]:
             *(f"--listen={address}", f"--origin=http://{address}", "--trusted-proxy=127.0.0.1"),
             *(f"--server={cluster.url}", f"--certificate-authority={authorities.kube.path}"),
         )
-        with cluster.server, running_ui(*arguments) as url:
+        with cluster.server, running_ui(*arguments, program=program) as url:
             installation = Installation(url, cluster)
             installation.user(ADMIN)
             yield installation
