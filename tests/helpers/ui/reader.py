@@ -200,6 +200,9 @@ def crawl(site: Installation, user: str, *start: str) -> dict[str, str]:
     while found:
         path = found.pop()
         answer = fetch("GET", site.url + path, user)
+        if answer.status_code == 303 and path.startswith("/?namespace="):
+            # Another team's start page leads to its namespace.
+            answer = fetch("GET", site.url + answer.headers["Location"], user)
         assert answer.status_code == 200, (path, answer.text)
         pages[path] = answer.text
         # Links that sort, filter or export a table lead to the same view.

@@ -6,7 +6,6 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import pytest
@@ -19,6 +18,7 @@ from storage.etcd.txn_merging import TxnLimits
 from tests.helpers.etcd.stacks import etcd_stack
 from tests.helpers.etcd.transactions import ENVIRONMENT, ENVIRONMENTS, create, embedded
 from tests.helpers.facts import mentions
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
@@ -179,10 +179,7 @@ def test_etcd_ends_when_its_server_is_killed(tmp_path: Path, loop: str) -> None:
     assert running_endpoint(tmp_path)
     with server:
         server.kill()
-    until = time.monotonic() + 5
-    while running_endpoint(tmp_path):
-        assert time.monotonic() < until
-        time.sleep(0.01)
+    wait_until(lambda: not running_endpoint(tmp_path))
 
 
 async def test_after_a_kill_the_next_server_starts_on_the_same_data_at_once(tmp_path: Path) -> None:
