@@ -158,6 +158,8 @@ def test_a_users_own_change_shows_at_once_also_in_another_window(browser, team) 
 
 
 def test_a_users_own_change_shows_after_going_back(browser, team) -> None:
+    # Earlier tests may have filled the history, and Chromium then drops entries, even recent ones.
+    browser.driver.execute_cdp_cmd("Page.resetNavigationHistory", {})
     raise_limit(browser)
 
     browser.driver.back()
