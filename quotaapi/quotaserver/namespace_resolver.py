@@ -4,6 +4,7 @@ The resulting list of quotas is called the namespace's *selection*. It is stored
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from admission.quota.model.selection import Resolution, Selection, Selectors
 from admission.quota.model.view_cache import ViewCache
@@ -51,7 +52,7 @@ class SelectionResolver:
             return resolution
         # The ledger is up to date, but it may be deleted along with its last object before this request is
         # decided.
-        return Resolution(resolution.selection, None, resolution.marker)
+        return replace(resolution, replaces=None)
 
     async def resolve(self, namespace: str) -> Resolution:
         """Determines which quotas should currently select a namespace."""
@@ -98,7 +99,8 @@ class SelectionResolver:
         source = self._namespaces
         look_up = source.live_namespace if selectors.quotas else source.namespace
         namespace = await look_up(name)
-        return Resolution(selectors.select(name, namespace, stored), stored, selectors.marker)
+        selection = selectors.select(name, namespace, stored)
+        return Resolution(selection, stored, selectors.marker, live_namespace=namespace if selectors.quotas else None)
 
     async def _list(self, prefix: str, options: ListOptions) -> Sequence[Record]:
         try:

@@ -15,10 +15,12 @@ from admission.quota.batching.replica_turns import Turns
 from admission.quota.dependencies import Dependencies
 from admission.quota.ledgers.balances import Balances
 from admission.quota.ledgers.spending_ledgers import idle_spending_keys
+from admission.quota.model.selection import Selectors
 from admission.quota.model.spending import MAX_CLOCK_LAG
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.charge_path import UnresolvedError
 from admission.quota.write_rules.object_counts import count_objects
+from apis.garden.storage_keys import SELECTORS
 from apis.meta import errors, metrics
 from apis.meta.storage.transaction import Committed, Snapshot, TooLarge, TransactionConflict
 from apis.meta.storage.transactor import Lock, Transactor
@@ -131,7 +133,9 @@ class BatchProcessor:
         if not batch.waiters:
             return True
         counts = await count_objects(waiter.change for waiter in batch.waiters)
-        balances, faults = self._evaluate(batch, snapshots, counts)
+        reads_selectors = SELECTORS in batch.keys and SELECTORS not in batch.exclusive
+        selectors = await self._dependencies.namespaces.selectors() if reads_selectors else None
+        balances, faults = self._evaluate(batch, snapshots, counts, selectors)
         if faults:
             revisions = {key: snapshot.mod_revision for key, snapshot in snapshots.items()}
             if not await self._transactor.confirm(revisions):
@@ -189,7 +193,7 @@ class BatchProcessor:
         batch.waiters = stay
 
     def _evaluate(
-        self, batch: Batch, snapshots: dict[str, Snapshot], counts: Mapping[str, int]
+        self, batch: Batch, snapshots: dict[str, Snapshot], counts: Mapping[str, int], selectors: Selectors | None
     ) -> tuple[Balances, dict[Waiter, Exception]]:
         """Applies every change in the batch, and returns the resulting balances and any unexpected errors.
 
@@ -206,6 +210,7 @@ class BatchProcessor:
             batch.waiters = [waiter for waiter in batch.waiters if not waiter.outcome.done()]
             balances = Balances(snapshots, self._views, self._dependencies)
             balances.object_counts.update(counts)
+            balances.selectors = selectors
             for waiter in batch.waiters:
                 if waiter in faults:
                     continue

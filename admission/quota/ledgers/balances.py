@@ -16,7 +16,7 @@ from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.ledgers.quota_ledgers import QuotaLedger, UsageLedger
 from admission.quota.ledgers.spending_ledgers import NamespaceSpendingLedger, SpendingLedger
 from admission.quota.model.charge_targets import ChargeTarget, ChargeTargets
-from admission.quota.model.selection import SelectingQuota, Selection
+from admission.quota.model.selection import SelectingQuota, Selection, Selectors
 from admission.quota.model.spending import millis_of
 from admission.quota.model.usage import Usage, add
 from admission.quota.model.view_cache import ViewCache
@@ -41,6 +41,8 @@ class Balances:
         self.views = views
         self.object_counts: dict[str, int] = {}
         """The numbers of stored objects by key prefix, for `write_rules/object_counts.py`."""
+        self.selectors: Selectors | None = None
+        """The newest selectors that the replica knows, if a change in the batch depends on them."""
         self._snapshots = snapshots
         self._guarded: set[str] = set()
         self._objects: dict[str, Write] = {}

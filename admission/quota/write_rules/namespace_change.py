@@ -33,12 +33,12 @@ def resolve(balances: Balances, resolution: Resolution) -> bool:
 
     It also moves the namespace's usage from the old quotas to the new ones.
 
-    Returns False and changes nothing if the list or a selector has changed since `resolution` was computed.
+    Returns False and changes nothing if `resolution` is outdated.
     The update doesn't cause a transaction by itself. It is only stored if the batch writes something else
     too, or if the caller marks the ledger as `touched`.
     """
     ledger = balances.namespace_ledger(resolution.selection.namespace)
-    if ledger.selection != resolution.replaces or balances.read(SELECTORS) != resolution.marker:
+    if ledger.selection != resolution.replaces or not resolution.holds_at(balances.read(SELECTORS), balances.selectors):
         return False
     _move(balances, ledger, resolution.selection)
     return True

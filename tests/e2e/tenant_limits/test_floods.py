@@ -207,7 +207,7 @@ async def test_costly_child_quotas_get_no_pod_of_another_team_refused(
     cluster = environment.cluster
     flood = DEPARTMENT_FLOODS[name]
     outcomes = Counter[int]()
-    # A namespace's first pod is only admitted once no selector changes while its quotas are looked up.
+    # A namespace's first pod depends on all selectors.
     newcomers = Team(cluster, victims.name, [f"new-{name}"])
 
     async with cluster.session(user=department, connections=0) as session, asyncio.TaskGroup() as tasks:

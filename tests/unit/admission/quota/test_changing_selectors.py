@@ -1,0 +1,44 @@
+"""The first request in a namespace only starts over for a change of the selectors that concerns it."""
+
+import itertools
+from unittest.mock import patch
+
+from apis.meta.values import Object
+from tests.helpers.in_process.world import World, a_world
+from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.status_errors import raises_status
+
+NAMESPACE = "vision"
+
+
+def a_full_quota(name: str, team: str) -> Object:
+    return a_quota(name=name, scope="shared", metrics={"cpu": "0"}, selects={"team": team})
+
+
+async def claim_while_quotas_appear(world: World, *teams: str) -> int:
+    """Creates a claim, and returns how often it read its namespace. After each read, the next team gets a quota."""
+    namespaces = world.registry.namespaces
+    namespaces.put(NAMESPACE, {"team": "vision"})
+    await world.have(a_full_quota("earlier", "speech"))
+    reads = itertools.count()
+
+    async def read(name: str) -> Object:
+        number = next(reads)
+        if number < len(teams):
+            await world.have(a_full_quota(f"new-{number}", teams[number]))
+        return namespaces.cluster[name]
+
+    with patch.object(namespaces, "live_namespace", read):
+        await world.have(a_claim(metrics={"cpu": "1"}, namespace=NAMESPACE, binding=None))
+    return next(reads)
+
+
+async def test_the_selectors_of_other_teams_do_not_delay_it() -> None:
+    async with a_world() as world:
+        assert await claim_while_quotas_appear(world, "speech", "sales", "shop") == 1
+
+
+async def test_a_quota_that_has_just_begun_to_select_the_namespace_applies() -> None:
+    async with a_world() as world:
+        with raises_status(403, "new-0"):
+            await claim_while_quotas_appear(world, "vision")
