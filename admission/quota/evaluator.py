@@ -33,7 +33,6 @@ import itertools
 import random
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Final
 
 from admission.interface import FencingToken, ObjectWrite
 from admission.quota.audit_annotations import note_refusal, note_write
@@ -55,20 +54,12 @@ from admission.quota.write_rules.protection import ends_protection
 from admission.quota.write_rules.quota_change import QuotaChange
 from admission.quota.write_rules.quota_move import QuotaMove
 from admission.quota.write_rules.request_change import RequestChange
-from apis.garden.storage_keys import SELECTORS
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta import errors, trace
 from apis.meta.request_cost import TICKET
 from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.storage.transactor import Transactor
-
-_SELECTOR_CHANGE_BYTES: Final = 128 * 1024
-"""The extra cost of changing a selector, which limits a tenant to two such changes a second after a burst.
-
-Each change makes the first request in any namespace start over (`model/selection.py`). Without pauses between the
-changes, that request would time out.
-"""
 
 
 def change_of(write: ObjectWrite, kinds: ChargedKinds, views: ViewCache, references: ReferenceIndex) -> ObjectChange:
@@ -91,12 +82,6 @@ def _lookup_of(change: ObjectChange) -> ChargePath | QuotaMove | None:
     if isinstance(change, ChargedChange) and change.uses_ledgers:
         return change.path
     return change.move if isinstance(change, QuotaChange) else None
-
-
-def _write_cost(waiter: Waiter, committed: Committed) -> int:
-    """Returns the bytes that a request counts towards its tenant's write rate."""
-    surcharge = _SELECTOR_CHANGE_BYTES if SELECTORS in committed.records else 0
-    return _stored_bytes(waiter, committed) + surcharge
 
 
 def _stored_bytes(waiter: Waiter, committed: Committed) -> int:
@@ -184,7 +169,7 @@ class QuotaEvaluator:
         finally:
             trace.step("transaction")
         if committed is not None:
-            TICKET.get().charge(lambda: _write_cost(waiter, committed))
+            TICKET.get().charge(lambda: _stored_bytes(waiter, committed))
         note_write(write, self.kinds, waiter.required_keys.exclusive, committed)
         attributes.warnings.extend(change.warnings)
         self._record_refusal(write, charged, None)
