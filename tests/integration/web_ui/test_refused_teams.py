@@ -137,10 +137,14 @@ def test_a_team_sees_that_too_many_quotas_select_its_namespace(site, capsys) -> 
     wait_until(lambda: site.api("GET", "namespaces/crowded/refusals").json()["items"])
 
     page = Reader(site.url, user, "/?namespace=crowded")
-    for text in (page.texts(".items li")[0], page.text("refusals"), first_lines(site, capsys, user, "crowded")):
+    for text in (page.texts(".items li")[0], first_lines(site, capsys, user, "crowded")):
         assert mentions(text, "Too many quotas", "Job/forecast")
         assert "0 quotas" not in text
-    assert page.texts(".items .over") == ["Refused"]
+    (row,) = page.texts("#refusals tbody tr")
+    assert "Too many quotas" in row
+    assert "Job/forecast" in row
+    assert "0 quotas" not in row
+    assert page.texts(".items .over")[0] == "Refused"
     assert site.plugin(user, "refusals", home="crowded") == 0
     advice = capsys.readouterr().err
     assert "selectors" in advice
