@@ -12,6 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 EVERYTHING = "hack/requirements/test.txt"
 IMAGE = "hack/image/requirements.txt"
 ETCD = "hack/requirements/etcd.txt"
+SITE = "hack/requirements/site.txt"
 
 
 def requirements() -> dict[str, list[Requirement]]:
@@ -58,3 +59,10 @@ def test_nothing_is_locked_that_setup_cfg_no_longer_requires() -> None:
 @pytest.mark.parametrize("path", [IMAGE, ETCD])
 def test_the_locks_agree_where_they_overlap(path: str) -> None:
     assert locked(path) <= locked(EVERYTHING), "run hack/lock"
+
+
+def test_the_sites_lock_has_the_versions_that_the_site_requires() -> None:
+    required = {(canonicalize_name(name), version) for name, version in locked("hack/site/requirements.in")}
+
+    assert required
+    assert required <= locked(SITE), "run hack/lock"
