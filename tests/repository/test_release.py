@@ -86,6 +86,15 @@ def test_the_release_needs_no_clone(release: Path) -> None:
 
 
 @pytest.mark.slow
+def test_the_chart_has_the_policies_that_the_security_page_applies(release: Path) -> None:
+    policies = re.findall(r"kubectl apply -f (hack/\S+)", (ROOT / "docs/reference/security.md").read_text())
+
+    assert policies
+    with tarfile.open(release / f"quotaapi-{__version__}.tgz") as chart:
+        assert {path.replace("hack/helm-chart", "quotaapi") for path in policies} <= set(chart.getnames())
+
+
+@pytest.mark.slow
 def test_the_sbom_names_the_release_and_its_dependencies(release: Path) -> None:
     sbom = decode_json((release / f"quotaapi-{__version__}.cdx.json").read_bytes()).value
 
