@@ -208,7 +208,7 @@ def _add_list_flags(commands: Mapping[str, CommandParser]) -> None:
         "--sort-by",
         default="",
         metavar="METRIC",
-        help="a metric such as gpu, or name; defaults to cost if there are prices",
+        help="sort by 'name', or by a metric such as gpu; defaults to cost if there are prices",
     )
     add(
         "--by",
@@ -228,15 +228,14 @@ def _add_bill_flags(report: CommandParser) -> None:
         metavar=BILL_GROUP,
         help=f"what each row stands for: {Groupings.BILL.text}; defaults to %(default)s",
     )
-    add("--month", metavar="YYYY-MM", help="a month in UTC, or last; defaults to this month")
-    add("--quarter", metavar="YYYY-QN", help="a quarter such as 2026-Q4, or last")
+    add("--month", metavar="YYYY-MM", help="a month in UTC, or 'last' for the previous one; defaults to this month")
+    add("--quarter", metavar="YYYY-QN", help="a quarter such as 2026-Q4, or 'last' for the previous one")
     add("--from", metavar="YYYY-MM-DD", help="the first day of a range")
     add("--to", metavar="YYYY-MM-DD", help="the last day of the range; defaults to today")
     add(
         "--unused",
         metavar="METRIC",
-        help="rank quotas by how much of their limit for a metric, such as gpu, they left unused, "
-        "by default in the last 30 days",
+        help="rank quotas by their unused limit for a metric, such as gpu; the default period is the last 30 days",
     )
     add("--currency", type=_currency, metavar="CODE", help="the currency for -o focus, if the server has none")
 
@@ -259,14 +258,15 @@ def _add_correction_flags(correct: CommandParser) -> None:
         dest="correction_name",
         default="",
         metavar="NAME",
-        help="the name of the correction; by default, the same flags give the same name",
+        help="the name of the correction; by default, it is derived from the other flags",
     )
     add(
         "--quota",
         dest="budget_quotas",
         action="append",
         metavar=QUOTA,
-        help="a quota whose budget changes, or none; can be repeated; defaults to the namespace's quotas at that time",
+        help="a quota whose budget to correct, or 'none' for no budget; can be repeated; "
+        "defaults to the namespace's quotas on --date",
     )
     add("--undo", metavar="NAME", help="reverse this correction")
     add("-y", "--yes", action="store_true", help="don't ask for confirmation")
@@ -299,12 +299,12 @@ def _add_request_flags(request: CommandParser, approve: CommandParser, deny: Com
         add("--uid", default="", help="fail if the request no longer has this metadata.uid")
         add("--message", default="", metavar="TEXT", help="an explanation for the team")
     amounts = {
-        "--metric": "an amount to add to a limit, such as requests.cpu=8; can be repeated",
-        "--budget": "an amount to add to a budget, such as cost=500, or gpu=100 for 100 GPU hours; can be repeated",
+        "--metric": "a limit increase to {}, such as requests.cpu=8; can be repeated",
+        "--budget": "a budget increase to {}, such as cost=500, or gpu=100 for 100 GPU hours; can be repeated",
     }
-    for add, days in ((request.add_argument, positive), (approve.add_argument, non_negative)):
+    for add, verb, days in ((request.add_argument, "request", positive), (approve.add_argument, "grant", non_negative)):
         for flag, about in amounts.items():
-            add(flag, action="append", default=[], type=_amount, metavar=AMOUNT, help=about)
+            add(flag, action="append", default=[], type=_amount, metavar=AMOUNT, help=about.format(verb))
         add("--days", type=days, metavar="N", help="additional lifetime of trial clusters, in days")
         add("--until", type=_time, metavar="DATE", help=f"when the grant ends: {_DATE}")
 

@@ -33,7 +33,7 @@ _DELAYED_NAMESPACE: Final = Struct(
 )
 
 _DELAY: Final = Struct(
-    doc="The namespaces in which one Meter's claims are not following their objects.",
+    doc="The namespaces in which one Meter's claims aren't being kept up to date.",
     fields={
         "meter": object_name("The name of the Meter."),
         "namespaces": ListOf(doc="The delayed namespaces.", items=_DELAYED_NAMESPACE, max_items=MAX_DELAYED),

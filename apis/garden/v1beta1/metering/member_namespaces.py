@@ -45,7 +45,8 @@ MEMBER_NAMESPACES: Final = ListOf(
                 max_length=63,
             ),
             "quotaRef": quota_reference(
-                "The quota whose labels the namespace only has in the member.", immutable=False
+                "The quota whose selector matches the namespace's labels in the member, but not on the hub.",
+                immutable=False,
             ),
         },
         required=("name", "chargedTo", "reason"),

@@ -77,8 +77,8 @@ _SPEC = Struct(
     doc="Which objects are metered, and what they cost.",
     fields={
         "version": String(
-            doc="The API version in which expressions read the objects, such as `v1beta1`. It is "
-            "`v1` for the core group, and is required for all other groups.",
+            doc="The API version in which expressions read the objects, such as `v1beta1`. "
+            "You can only omit it for the core group, where it defaults to `v1`.",
             max_length=63,
         ),
         "action": String(

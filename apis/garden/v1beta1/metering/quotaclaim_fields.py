@@ -3,7 +3,7 @@
 from typing import Final
 
 from apis.garden.v1beta1.common.fields import metric_quantities, quota_reference
-from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, MAX_NAME_LENGTH, describe_metrics
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, MAX_NAME_LENGTH
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.metering.meter_prices import MAX_LABEL_KEYS, MAX_PRICES
@@ -57,9 +57,8 @@ SPEC: Final = Struct(
     fields={
         "metrics": metric_quantities(
             "The amounts to reserve, by metric. An increase must fit into every quota that "
-            "applies to the claim; a decrease is always allowed. The available metrics are "
-            f"{describe_metrics()}. You cannot claim shoots or {CLAIM_COUNT}, because the server "
-            "counts those itself.",
+            "applies to the claim; a decrease is always allowed. You can use the same metrics as in a Quota, "
+            f"except for `shoots` and `{CLAIM_COUNT}`, which the server counts itself.",
             most=MAX_CLAIMED_METRICS,
         ),
         "secretBindingRef": Struct(

@@ -68,7 +68,7 @@ _SPEC = Struct(
         "action": ACTION,
         "contact": String(doc="The person or team to contact about this quota."),
         "warnAtPercent": Integer(
-            doc="The percentage of a limit at which API requests that increase usage start to get a warning.",
+            doc="The percentage of a limit or budget at which API requests that increase usage get a warning.",
             minimum=1,
             maximum=100,
         ),

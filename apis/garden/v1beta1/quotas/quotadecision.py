@@ -33,7 +33,7 @@ DECISION: Final = Schema(
         "earlier one, so `Deny` revokes a grant. If `metadata` contains a uid or resourceVersion, "
         "it must match the QuotaRequest.",
         fields={
-            "decision": String(doc="Whether to approve or deny the QuotaRequest.", enum=(GRANT, DENY)),
+            "decision": String(doc="`Grant` approves the QuotaRequest, and `Deny` denies it.", enum=(GRANT, DENY)),
             "metrics": metric_quantities(
                 "The amounts to grant. If not set, everything that was requested is granted. "
                 "Otherwise, only the listed metrics are granted."
