@@ -147,6 +147,8 @@ def _run(*command: str) -> str:
         done = subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT_SECONDS, check=False)
     except FileNotFoundError:
         raise ReleaseError(f"{command[0]} is needed, but isn't on the PATH") from None
+    except subprocess.TimeoutExpired:
+        raise ReleaseError(f"`{' '.join(command)}` took over {_TIMEOUT_SECONDS} seconds: run it to see why") from None
     if done.returncode:
         raise ReleaseError(f"`{' '.join(command)}` failed:\n{done.stderr}")
     return done.stdout

@@ -4,6 +4,7 @@ import re
 import sys
 import tarfile
 from pathlib import Path
+from subprocess import TimeoutExpired
 from unittest.mock import patch
 from zipfile import ZipFile
 
@@ -57,6 +58,14 @@ def test_nothing_is_built_for_the_wrong_tag(tmp_path: Path) -> None:
         build_release(tmp_path / "dist", IMAGE, "v0.0.1")
 
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_command_that_hangs_is_named(tmp_path: Path) -> None:
+    with (
+        patch("subprocess.run", side_effect=TimeoutExpired("helm", 1)),
+        pytest.raises(ReleaseError, match="helm package"),
+    ):
+        build_release(tmp_path / "dist", IMAGE)
 
 
 @pytest.mark.slow
