@@ -83,7 +83,7 @@ def _allow_line_breaks(body: BeautifulSoup) -> None:
 
 def _take_passages(page: str, body: Tag) -> Iterator[Passage]:
     """Yields a page's passages, and empties `body` as it goes."""
-    for navigation in body.select(".headerlink, .toctree-wrapper"):
+    for navigation in body.select(".headerlink, .toctree-wrapper, #what-s-next"):
         navigation.decompose()
     place = {"page": page, "title": _text(body.h1)}
     for element, names in list(_entries(body)):

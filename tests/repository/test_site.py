@@ -152,6 +152,8 @@ def test_the_copy_button_takes_the_commands_without_prompts_and_output(site: Pat
         ("Why was my pod rejected?", "request-quota"),
         ("exceeded quota", "request-quota"),
         ("gpu limit", "quotas"),
+        ("Can I borrow GPUs from another team?", "quotas"),
+        ("How do I force a recount?", "troubleshooting"),
     ],
 )
 def test_a_search_finds_the_guide_before_any_decision(site: Path, browser: Browser, query: str, guide: str) -> None:
