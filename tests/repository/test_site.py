@@ -162,6 +162,12 @@ def test_a_search_finds_the_guide_before_any_decision(site: Path, browser: Brows
     assert f"docs/tasks/{guide}.html" in found.partition("docs/decisions/")[0]
 
 
+def test_a_pages_best_section_does_not_hide_its_second_best(site: Path, browser: Browser) -> None:
+    found = search(site, browser, "What happens to a shared quota when one cluster is unreachable?")
+
+    assert "docs/tasks/clusters.html#if-a-member-can-t-reach-the-hub" in found
+
+
 @pytest.mark.parametrize(
     ("name", "page"),
     [

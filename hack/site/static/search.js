@@ -1,4 +1,4 @@
-// Searches the passages from hack/site/passages.py, and shows the best one of each page.
+// Searches the passages from hack/site/passages.py, and shows the best ones of each page.
 //
 // Sphinx's own search needs every word of a question on the page, and doesn't rank the pages that it finds.
 // This one ranks with BM25F (Robertson and Zaragoza, "The Probabilistic Relevance Framework", 2009).
@@ -6,6 +6,7 @@
 "use strict";
 
 const MAX_RESULTS = 20;
+const MAX_RESULTS_PER_PAGE = 2;
 const EXCERPT_WORDS = 40;
 const SATURATION = 1.2; // BM25's k1
 const LENGTH_PENALTY = 0.6; // BM25's b
@@ -27,7 +28,7 @@ const PAGE_WEIGHTS = [
 const STOP_WORDS = new Set(
   `a about am an and any are as at be been by can could did do does for from get has have how i if in into is it its me
   much my of on or our s should so t that the their them there they this to us was we what when where which will with
-  would you your why happen happens`.split(/\s+/),
+  would you your why happen happens don doesn isn`.split(/\s+/),
 );
 // The docs use one word for each concept. These are the other words that readers search for.
 const SYNONYMS = {
@@ -127,7 +128,7 @@ function search(query) {
     const [, pageWeight] = PAGE_WEIGHTS.find(([pattern]) => pattern.test(passage.page));
     return { ...passage, score: scores[index] * pageWeight * (passage.names ? ENTRY_WEIGHT : 1) };
   }).sort((first, second) => second.score - first.score);
-  const matching = firstOfEachPage(ranked.filter((passage) => passage.score));
+  const matching = bestOfEachPage(ranked.filter((passage) => passage.score));
   // The shortest path is usually the field that people set, and the longer ones are copies of it.
   const pathLength = ({ title, heading }) => title.length + heading.length;
   const named = ranked.filter((passage) => isNamed(passage, query));
@@ -135,12 +136,15 @@ function search(query) {
   // A plain word, such as "budget", can mean a subject as well as a field.
   const isPlainWord = /^[A-Za-z][a-z]*$/.test(query);
   const leading = isPlainWord ? [...matching.slice(0, 2), ...named.slice(0, 3)] : named;
-  return firstOfEachPage([...leading, ...matching]).slice(0, MAX_RESULTS);
+  return bestOfEachPage([...leading, ...matching]).slice(0, MAX_RESULTS);
 }
 
-function firstOfEachPage(passages) {
-  const seen = new Set();
-  return passages.filter(({ page }) => !seen.has(page) && seen.add(page));
+function bestOfEachPage(passages) {
+  const counts = new Map();
+  return [...new Set(passages)].filter(({ page }) => {
+    counts.set(page, (counts.get(page) ?? 0) + 1);
+    return counts.get(page) <= MAX_RESULTS_PER_PAGE;
+  });
 }
 
 function element(tag, properties, ...children) {
