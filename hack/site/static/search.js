@@ -42,6 +42,7 @@ const SYNONYMS = {
   cost: "spend money",
   credit: "refund",
   csv: "excel spreadsheet",
+  currency: "euro dollar usd",
   divide: "split delegate",
   evict: "kill",
   exclude: "exempt skip",
