@@ -70,13 +70,14 @@ class ShootReviewer:
         for attempt in range(ATTEMPTS):
             path.resolution = await namespaces.for_write(path.namespace, creates=path.creates, again=attempt > 0)
             with suppress(UnresolvedError):
-                return self._judge(change, write, *await self._read(change, write))
+                return await self._judge(change, write)
         raise UnresolvedError(f"the quotas that select namespace {path.namespace}")
 
-    def _judge(
-        self, change: ChargedChange, write: ObjectWrite, revision: int, snapshots: dict[str, Snapshot]
-    ) -> Reviewed:
+    async def _judge(self, change: ChargedChange, write: ObjectWrite) -> Reviewed:
+        revision, snapshots = await self._read(change, write)
         balances = Balances(snapshots, self._views, self._dependencies)
+        if change.path.resolution is not None:
+            balances.selectors = await self._dependencies.namespaces.selectors()
         try:
             judgement = change.judge(balances)
         except UnresolvedError:

@@ -3,9 +3,11 @@
 import itertools
 from unittest.mock import patch
 
+import pytest
+
 from apis.meta.values import Object
 from tests.helpers.in_process.world import World, a_world
-from tests.helpers.objects.builders import a_claim, a_quota
+from tests.helpers.objects.builders import a_claim, a_quota, an_object
 from tests.helpers.status_errors import raises_status
 
 NAMESPACE = "vision"
@@ -15,8 +17,16 @@ def a_full_quota(name: str, team: str) -> Object:
     return a_quota(name=name, scope="shared", metrics={"cpu": "0"}, selects={"team": team})
 
 
-async def claim_while_quotas_appear(world: World, *teams: str) -> int:
-    """Creates a claim, and returns how often it read its namespace. After each read, the next team gets a quota."""
+def a_first_claim() -> Object:
+    return a_claim(metrics={"cpu": "1"}, namespace=NAMESPACE, binding=None)
+
+
+def a_review() -> Object:
+    return an_object("QuotaReview", name="", namespace=NAMESPACE, spec={"metrics": {"cpu": "1"}})
+
+
+async def create_while_quotas_appear(world: World, obj: Object, *teams: str) -> int:
+    """Creates an object, and returns how often it read its namespace. After each read, the next team gets a quota."""
     namespaces = world.registry.namespaces
     namespaces.put(NAMESPACE, {"team": "vision"})
     await world.have(a_full_quota("earlier", "speech"))
@@ -29,16 +39,22 @@ async def claim_while_quotas_appear(world: World, *teams: str) -> int:
         return namespaces.cluster[name]
 
     with patch.object(namespaces, "live_namespace", read):
-        await world.have(a_claim(metrics={"cpu": "1"}, namespace=NAMESPACE, binding=None))
+        await world.have(obj)
     return next(reads)
 
 
-async def test_the_selectors_of_other_teams_do_not_delay_it() -> None:
+@pytest.mark.parametrize("obj", [a_first_claim(), a_review()], ids=["claim", "review"])
+async def test_the_selectors_of_other_teams_do_not_delay_it(obj: Object) -> None:
     async with a_world() as world:
-        assert await claim_while_quotas_appear(world, "speech", "sales", "shop") == 1
+        assert await create_while_quotas_appear(world, obj, "speech", "sales", "shop") == 1
 
 
 async def test_a_quota_that_has_just_begun_to_select_the_namespace_applies() -> None:
     async with a_world() as world:
         with raises_status(403, "new-0"):
-            await claim_while_quotas_appear(world, "vision")
+            await create_while_quotas_appear(world, a_first_claim(), "vision")
+
+
+async def test_a_review_starts_over_if_a_quota_has_just_begun_to_select_the_namespace() -> None:
+    async with a_world() as world:
+        assert await create_while_quotas_appear(world, a_review(), "vision") == 2
