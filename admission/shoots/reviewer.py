@@ -77,6 +77,7 @@ class ShootReviewer:
         revision, snapshots = await self._read(change, write)
         balances = Balances(snapshots, self._views, self._dependencies)
         if change.path.resolution is not None:
+            # With the newest selectors, the review only starts over for an edit that affects this namespace.
             balances.selectors = await self._dependencies.namespaces.selectors()
         try:
             judgement = change.judge(balances)

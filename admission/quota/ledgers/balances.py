@@ -42,7 +42,7 @@ class Balances:
         self.object_counts: dict[str, int] = {}
         """The numbers of stored objects by key prefix, for `write_rules/object_counts.py`."""
         self.selectors: Selectors | None = None
-        """The newest selectors that the replica knows, if a change in the batch depends on them."""
+        """The newest selectors that the replica knows, if a request depends on them."""
         self._snapshots = snapshots
         self._guarded: set[str] = set()
         self._objects: dict[str, Write] = {}
