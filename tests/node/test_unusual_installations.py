@@ -1,15 +1,28 @@
 """Installations and upgrades that fail, and installations without Helm's own installer.
 
-This file sorts last, because it removes the installation on which the pods of `test_eviction.py` depend.
+This file sorts near the end, because it removes the installation on which the pods of `test_eviction.py` depend.
 """
 
+from pathlib import Path
+
 import pytest
+import yaml
 
 from tests.helpers.documented import example
+from tests.helpers.kubernetes.helm import VALUES_FILE, add_values
 from tests.helpers.server.chart import Object, Objects, hooks_of, registration_job, rendered
 from tests.helpers.server.process import ROOT
 from tests.node.doctor import first_error, follow, until_first_error
-from tests.node.installation import OURS, install, install_command, uninstall, wait_until_removed, wait_until_whole
+from tests.node.installation import (
+    OURS,
+    Team,
+    install,
+    install_command,
+    pod_spec,
+    uninstall,
+    wait_until_removed,
+    wait_until_whole,
+)
 from tests.node.node import TIMEOUT, Node, until
 
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
@@ -58,6 +71,50 @@ def test_the_chart_can_be_installed_changed_and_removed_in_the_order_of_argo_cd(
     node.kubectl("wait", API_SERVICE, "--for=condition=Available=False", TIMEOUT)
     node.delete(*(obj for obj in second.values() if not hooks_of(obj)))
     wait_until_removed(node)
+    node.shell(example("docs/tasks/install.md", "delete-volumes"))
+
+
+def apply_with_kubectl(node: Node, clone: Path) -> None:
+    node.shell(example("docs/tasks/chart.md", "kubectl-apply"), cwd=clone)
+    node.shell(example("docs/tasks/chart.md", "kubectl-wait"))
+
+
+def test_the_chart_can_be_installed_changed_and_removed_with_kubectl(empty: Node, tmp_path: Path) -> None:
+    node = empty
+    node.kubectl("delete", "namespace", "quotaapi", "--ignore-not-found", TIMEOUT)
+    (tmp_path / "hack").symlink_to(ROOT / "hack")
+    (tmp_path / VALUES_FILE).write_text(example("docs/tasks/install.md", "first-values"))
+    team = Team(node, "kubectl-team")
+
+    node.shell(example("docs/tasks/chart.md", "kubectl-namespace"))
+    apply_with_kubectl(node, tmp_path)
+    wait_until_whole(node)
+    team.create()
+    team.limit({"pods": "1"})
+    assert team.create_pod("first", pod_spec()).returncode == 0
+    assert "used: pods=1, limited: pods=1" in team.create_pod("second", pod_spec()).stderr
+
+    price = {"metric": "requests.cpu", "perHour": "4"}
+    add_values(tmp_path / VALUES_FILE, yaml.safe_dump({"meter": {"action": "Warn", "prices": {"pods": [price]}}}))
+    apply_with_kubectl(node, tmp_path)
+    assert price.items() <= node.get("meter/pods")["spec"]["prices"][0].items()
+    until(lambda: team.create_pod("second", pod_spec()).returncode, 0)
+    until(team.used, {"pods": "2"})
+    until(lambda: first_error(node), "")
+
+    # Under Warn, even a webhook that was left behind would admit pods.
+    add_values(tmp_path / VALUES_FILE, "meter: {action: Deny}")
+    apply_with_kubectl(node, tmp_path)
+    dry_run = ("kubectl", "run", "third", team.namespace, "--image=none", "--dry-run=server")
+    until(lambda: node.attempt(*dry_run).returncode, 1)
+    node.shell(example("docs/tasks/chart.md", "kubectl-meter-off"))
+    assert team.charged_objects() == set()
+    until(lambda: team.create_pod("third", pod_spec()).stderr, "")
+
+    node.shell(example("docs/tasks/chart.md", "kubectl-delete"), cwd=tmp_path)
+    wait_until_removed(node)
+    assert team.create_pod("fourth", pod_spec()).returncode == 0
+    node.kubectl("delete", "namespace", team.name, TIMEOUT)
     node.shell(example("docs/tasks/install.md", "delete-volumes"))
 
 
