@@ -20,7 +20,7 @@ TIMEOUT = f"--timeout={WAIT_SECONDS}s"
 BUSYBOX = "busybox:test"
 """An image with `sh`, `sleep` and `true`. By default it waits for SIGTERM."""
 
-_VOLUMES = 40
+_VOLUMES = 60
 """Each is used only once."""
 
 
@@ -134,6 +134,8 @@ def add_volumes(node: Node) -> None:
         "kind": "StorageClass",
         "metadata": {"name": "local", "annotations": default},
         "provisioner": "kubernetes.io/no-provisioner",
+        # This lets a claim ask for more. No volume has to grow, because their capacity is already larger.
+        "allowVolumeExpansion": True,
     }
     any_node = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}
     volumes = (

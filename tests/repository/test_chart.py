@@ -280,6 +280,16 @@ def test_etcd_gets_the_given_quota_and_volume() -> None:
     assert spec["volumeClaimTemplates"][0]["spec"]["resources"]["requests"] == {"storage": "40Gi"}
 
 
+def test_the_guides_cure_for_a_full_etcd_fits_the_default_volumes() -> None:
+    before = rendered({"etcd": {}})[ETCD]["spec"]
+
+    after = rendered(yaml.safe_load(example("docs/tasks/etcd.md", "raise-quota")))[ETCD]["spec"]
+
+    (container,) = after["template"]["spec"]["containers"]
+    assert {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": str(4 << 30)} in container["env"]
+    assert after["volumeClaimTemplates"] == before["volumeClaimTemplates"]
+
+
 @pytest.mark.parametrize("name", ["quotaapi-register", "quotaapi-backup"])
 def test_a_scheduled_job_waits_for_a_node_until_the_next_one_replaces_it(name: str) -> None:
     cron_job = rendered(EVERYTHING)["CronJob", name]["spec"]
@@ -345,7 +355,7 @@ def test_servers_and_verification_use_the_given_etcd() -> None:
         ({"hostNetwork": True}, "securePort must not be 10250"),
         ({"meter": {"builtIn": [], "prices": {"pods": [PRICE]}}}, "meter.prices.pods has no effect"),
         ({"etcd": {"members": 2}}, "etcd.members"),
-        ({"etcd": {"members": 1, "quotaGiB": 3}}, "at least four times"),
+        ({"etcd": {"members": 1, "quotaGiB": 5}}, "at least four times"),
         ({**TRIAL, "extraArgs": ["--etcd-prefix=/other"]}, "extraArgs.0"),
         ({**TRIAL, "ui": {"url": "http://quota.example.com"}}, "ui.url"),
         ({**TRIAL, "image": {"repository": "registry:5000/quotaapi:1"}}, "must not have a tag"),

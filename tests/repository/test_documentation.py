@@ -96,7 +96,7 @@ def test_every_documented_helm_command_passes_a_values_file_and_only_sets_tempor
     commands = re.findall(r"helm (?:install|upgrade)(?: --install)? quotaapi .*", text)
 
     assert [command for command in commands if " -f " not in command or "reuse-values" in command] == []
-    assert set(re.findall(r"--set\S* ([^=]+)", " ".join(commands))) == {"importMode", "meter.enabled"}
+    assert set(re.findall(r"--set\S* ([^=]+)", " ".join(commands))) == {"importMode", "meter.enabled", "replicas"}
 
 
 def test_the_pages_and_sections_that_code_and_messages_name_exist() -> None:

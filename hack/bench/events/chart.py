@@ -16,7 +16,6 @@ _LARGER = (
     "resources.limits.memory=1536Mi",
     "meter.resources.limits.memory=1Gi",
     "etcd.quotaGiB=4",
-    "etcd.volumeGiB=16",
 )
 
 _ONLY_IN_A_POD = (

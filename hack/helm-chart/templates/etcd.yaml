@@ -8,7 +8,7 @@
 {{- end }}
 {{- /* A restore needs space for the old data, the snapshot and the new data. The rest is for the write-ahead log. */}}
 {{- if lt (int .Values.etcd.volumeGiB) (mul 4 .Values.etcd.quotaGiB) }}
-{{- fail "etcd.volumeGiB must be at least four times etcd.quotaGiB, or a restore might not fit (docs/tasks/etcd.md)" }}
+{{- fail (printf "etcd.volumeGiB is %v, but must be at least four times etcd.quotaGiB (%v), or a restore might not fit. If quotaapi is already installed, see docs/tasks/etcd.md, \"Enlarge the volumes\"" .Values.etcd.volumeGiB .Values.etcd.quotaGiB) }}
 {{- end }}
 {{- $cluster := list }}
 {{- range until $members }}
