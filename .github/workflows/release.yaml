@@ -37,10 +37,10 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 15
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
         persist-credentials: false
-    - uses: azure/setup-helm@v4
+    - uses: azure/setup-helm@9bc31f4ebc9c6b171d7bfbaa5d006ae7abdb4310 # v5.0.1
       with:
         # The version that .ci/run tests.
         version: v4.2.0
@@ -49,7 +49,7 @@ jobs:
         REGISTRY: ${{ vars.IMAGE_REGISTRY }}
         SOURCE_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}
       run: hack/release --image "$REGISTRY/${GITHUB_REPOSITORY,,}" --tag "$GITHUB_REF_NAME"
-    - uses: actions/upload-artifact@v4
+    - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
       with:
         name: dist
         path: dist
@@ -68,16 +68,16 @@ jobs:
       run: |
         echo "IMAGE=$REGISTRY/${GITHUB_REPOSITORY,,}" >>"$GITHUB_ENV"
         echo "VERSION=${GITHUB_REF_NAME#v}" >>"$GITHUB_ENV"
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
         persist-credentials: false
-    - uses: actions/download-artifact@v4
+    - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
       with:
         name: dist
         path: dist
 
-    - uses: docker/setup-qemu-action@v3
-    - uses: docker/setup-buildx-action@v3
+    - uses: docker/setup-qemu-action@96fe6ef7f33517b61c61be40b68a1882f3264fb8 # v4.2.0
+    - uses: docker/setup-buildx-action@37fe631027851001ddb9b187196cc803df7f5f0e # v4.3.0
     # The push below reuses these layers from the builder's cache.
     - name: Build the image and start it
       run: |
@@ -86,13 +86,13 @@ jobs:
           docker run --rm --interactive --read-only --platform "linux/$architecture" --entrypoint sh \
             "quotaapi:$architecture" <hack/check-image
         done
-    - uses: docker/login-action@v3
+    - uses: docker/login-action@4907a6ddec9925e35a0a9e82d7399ccc52663121 # v4.1.0
       with:
         registry: ${{ vars.IMAGE_REGISTRY }}
         username: ${{ secrets.REGISTRY_USERNAME || github.actor }}
         password: ${{ secrets.REGISTRY_PASSWORD || github.token }}
     - name: Push the image
-      uses: docker/build-push-action@v6
+      uses: docker/build-push-action@53b7df96c91f9c12dcc8a07bcb9ccacbed38856a # v7.3.0
       with:
         context: .
         platforms: linux/amd64,linux/arm64

@@ -135,6 +135,25 @@ def test_the_workflows_pass_actionlint() -> None:
     assert (checked.returncode, checked.stdout) == (0, "")
 
 
+def test_actions_are_pinned_by_commit_and_name_their_version() -> None:
+    # A YAML parser would drop the comments.
+    text = "\n".join(path.read_text() for path in (ROOT / ".github").rglob("*.y*ml"))
+    actions = [action for action in re.findall(r"\buses:\s+(.+)", text) if not action.startswith("./")]
+
+    assert actions
+    assert [action for action in actions if not re.fullmatch(r"\S+@[0-9a-f]{40} # v\d+\.\d+\.\d+", action)] == []
+
+
+def test_dependabot_renews_all_actions() -> None:
+    updates = yaml.safe_load((ROOT / ".github/dependabot.yml").read_text())["updates"]
+    (actions,) = (update for update in updates if update["package-ecosystem"] == "github-actions")
+    # "/" covers the workflows, but not the folders of composite actions.
+    composite = {f"/{path.parent.relative_to(ROOT)}" for path in (ROOT / ".github").rglob("action.y*ml")}
+
+    assert set(actions["directories"]) == {"/", *composite}
+    assert not actions.keys() & {"allow", "ignore"}
+
+
 def test_the_scheduled_workflow_runs_every_exhaustive_part_that_needs_no_node() -> None:
     workflow = yaml.safe_load((ROOT / ".github/workflows/exhaustive.yaml").read_text())
 
