@@ -86,7 +86,8 @@ groups:
     # It starts when three consecutive periods each have a refusal. `for` could start it long after the last one.
     # A ReplicaSet retries only every 1,000 seconds, and a server's restart can lose a count, so it lasts for two retries.
     # After a failed scrape or a restart of Prometheus, it resumes without waiting for the next retry.
-    # It gives way to the two alerts above that name the cause, until their refusals are too old to start it.
+    # It gives way to QuotaBudgetSpent, which names the cause, until the budget's refusals are too old to start it.
+    # It doesn't give way to QuotaExhausted, because one limit can stay full for months while another one refuses work.
     expr: |
       (
         (
@@ -98,7 +99,7 @@ groups:
             and on (quota_namespace, quota) max_over_time(ALERTS{alertname="QuotaRefusing"}[10m])
         )
         unless on (quota_namespace, quota)
-          max_over_time(ALERTS{alertname=~"QuotaExhausted|QuotaBudgetSpent", alertstate="firing"}[10m])
+          max_over_time(ALERTS{alertname="QuotaBudgetSpent", alertstate="firing"}[10m])
       ) * on (quota_namespace, quota) group_left (recipient) quota:quotaapi_quota_team:info
     labels:
       severity: warning

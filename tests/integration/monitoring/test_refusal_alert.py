@@ -44,7 +44,7 @@ def before(minute: int, times: Sequence[float]) -> list[float]:
 class Case:
     """`warnings` has the minutes in which each alert fires. The limit is 8, and the budget 100."""
 
-    counters: Sequence[Object]
+    inputs: Sequence[Object]
     warnings: Mapping[str, Sequence[int]] = field(default_factory=dict)
     used: str = "6x180"
     spent: str = "0x180"
@@ -53,6 +53,7 @@ class Case:
 
 REFUSING = {"QuotaRefusing": MINUTES[26:]}
 EXHAUSTED = {"QuotaExhausted": MINUTES[10:]}
+FULL_VOLUMES = [series(name, ["1x180"], metric="persistentvolumeclaims") for name in ("used", "hard")]
 CASES = {
     "one pod": Case([refusals([3])]),
     "two pods": Case([refusals([3, 25])]),
@@ -66,20 +67,36 @@ CASES = {
         [refusals(RETRIES, end=72, pod="old"), refusals(RETRIES, start=72.1, pod="new")], REFUSING
     ),
     "a Deployment that fits in the end": Case([refusals(before(60, RETRIES))], {"QuotaRefusing": MINUTES[26:91]}),
-    "a full quota": Case([refusals(RETRIES)], EXHAUSTED, used="8x180"),
+    "a CronJob that runs every 19 minutes": Case([refusals(EVERY_MINUTE[::19])], {"QuotaRefusing": MINUTES[39:]}),
+    "a full quota": Case([refusals(RETRIES)], EXHAUSTED | REFUSING, used="8x180"),
+    "a full quota that refuses nothing": Case([refusals([])], EXHAUSTED, used="8x180"),
+    "a Job that lacks GPUs for an hour, while another limit is full": Case(
+        [refusals(before(60, EVERY_MINUTE)), *FULL_VOLUMES], EXHAUSTED | {"QuotaRefusing": MINUTES[26:95]}
+    ),
     "a full quota that only warns": Case([refusals(RETRIES, action="Warn")], EXHAUSTED, used="12x180"),
     "warnings below the limit": Case([refusals(RETRIES, action="Warn")]),
     "a quota that is never full for long": Case([refusals(RETRIES)], REFUSING, used=" ".join(["8x4 6x4"] * 18)),
     "a full quota that is freed": Case(
-        [refusals(before(60, EVERY_MINUTE))], {"QuotaExhausted": MINUTES[10:60]}, used="8x59 4x120"
+        [refusals(before(60, EVERY_MINUTE))],
+        {"QuotaExhausted": MINUTES[10:60], "QuotaRefusing": MINUTES[26:95]},
+        used="8x59 4x120",
     ),
     "a full quota that is freed, but not enough": Case(
-        [refusals(RETRIES)], {"QuotaExhausted": MINUTES[10:68], "QuotaRefusing": MINUTES[90:]}, used="8x67 6x120"
+        [refusals(RETRIES)], {"QuotaExhausted": MINUTES[10:68]} | REFUSING, used="8x67 6x120"
     ),
     "a failed scrape": Case(
         [refusals(RETRIES)], {"QuotaRefusing": [*MINUTES[26:62], *MINUTES[63:]]}, info="1x61 stale 1x120"
     ),
     "a spent budget": Case([refusals(RETRIES)], {"QuotaBudgetSpent": MINUTES[10:]}, spent="100x180"),
+    "a spent budget in a full quota": Case(
+        [refusals(RETRIES)], EXHAUSTED | {"QuotaBudgetSpent": MINUTES[10:]}, used="8x180", spent="100x180"
+    ),
+    "a spent budget that renews": Case(
+        [refusals(before(60, EVERY_MINUTE))], {"QuotaBudgetSpent": MINUTES[10:60]}, spent="100x59 0x120"
+    ),
+    "a spent budget that renews, while a limit still refuses": Case(
+        [refusals(RETRIES)], {"QuotaBudgetSpent": MINUTES[10:68], "QuotaRefusing": MINUTES[90:]}, spent="100x67 0x120"
+    ),
 }
 
 
@@ -95,10 +112,10 @@ def expectation(case: Case, minute: int) -> Object:
 @pytest.mark.slow
 @pytest.mark.skipif(PROMTOOL is None, reason="there is no promtool")
 @pytest.mark.parametrize("case", CASES.values(), ids=CASES)
-def test_a_team_has_one_steady_warning_while_it_keeps_being_refused(case: Case, tmp_path: Path) -> None:
+def test_a_team_has_a_steady_warning_while_it_keeps_being_refused(case: Case, tmp_path: Path) -> None:
     gauges = {"used": case.used, "hard": "8x180", "budget_spent": case.spent, "budget_hard": "100x180"}
     inputs = [series(name, [values], metric="gpu") for name, values in gauges.items()]
-    inputs += [series("info", [case.info], contact="approver", notify="team"), *case.counters]
+    inputs += [series("info", [case.info], contact="approver", notify="team"), *case.inputs]
     # Prometheus 3 leaves out the first sample of a range, so an alert can end a minute earlier.
     last_minutes = {minutes[-1] for minutes in case.warnings.values()}
     expectations = [expectation(case, minute) for minute in MINUTES if minute not in last_minutes]
