@@ -5,6 +5,12 @@ import textwrap
 
 from tests.helpers.server.process import ROOT
 
+PAGES = sorted(
+    path for pattern in ("*.md", "docs/**/*.md", "hack/**/*.md", "tests/**/*.md") for path in ROOT.glob(pattern)
+)
+CODE_BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```$", re.MULTILINE | re.DOTALL)
+"""Matches a fenced code block. The groups are its language and its content."""
+
 
 def example(page: str, name: str) -> str:
     """Returns the content of the fenced code block that follows the comment `<!-- test: NAME -->`.

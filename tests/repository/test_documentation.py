@@ -9,19 +9,15 @@ from pathlib import Path
 import pytest
 
 import apis
-from tests.helpers.documented import example
+from tests.helpers.documented import CODE_BLOCK, PAGES, example
 
 ROOT = Path(apis.__file__).parent.parent
-PAGES = sorted(
-    path for pattern in ("*.md", "docs/**/*.md", "hack/**/*.md", "tests/**/*.md") for path in ROOT.glob(pattern)
-)
 PACKAGES = ("apis", "admission", "storage", "quotaapi", "tests", "hack", "docs")
 
 _LINK = re.compile(r"\]\((?!https?:|#)([^)#\s]+)")
 _SECTION_LINK = re.compile(r"\]\(((?!https?:)[^)#\s]+\.md|)#([^)\s]+)\)")
 _PATH = re.compile(rf"(?<![\w./-])(?:{'|'.join(PACKAGES)})/[\w./-]*\w")
 _MENTION = re.compile(r'(?<![\w./-])(docs/[\w/-]+\.md)(?:, \\?"([^"\\]+)\\?")?')
-_CODE_BLOCK = re.compile(r"^ *```(\w*)\n.*?^ *```$", re.MULTILINE | re.DOTALL)
 _MARKER = re.compile(r"^ *<!-- test: (\S+) -->$", re.MULTILINE)
 
 each_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
@@ -34,7 +30,7 @@ def anchor(heading: str) -> str:
 
 @cache
 def anchors(page: Path) -> set[str]:
-    prose = _CODE_BLOCK.sub("", page.read_text())
+    prose = CODE_BLOCK.sub("", page.read_text())
     return set(map(anchor, re.findall(r"^#+ (.*)", prose, re.MULTILINE)))
 
 
@@ -87,8 +83,8 @@ def test_the_sections_that_are_linked_exist(page: Path) -> None:
 def test_code_blocks_are_fenced_and_name_their_language(page: Path) -> None:
     text = page.read_text()
 
-    assert all(_CODE_BLOCK.findall(text))
-    assert re.findall(r"\n\n {4,}\S.*", _CODE_BLOCK.sub("code", text)) == []
+    assert all(language for language, _ in CODE_BLOCK.findall(text))
+    assert re.findall(r"\n\n {4,}\S.*", CODE_BLOCK.sub("code", text)) == []
 
 
 def test_every_documented_helm_command_passes_a_values_file_and_only_sets_temporary_values() -> None:
