@@ -100,8 +100,8 @@ _SPEC = Struct(
         "namespaceSelector": label_selector(
             "Selects the namespaces in which objects are metered, in every cluster. An empty "
             "selector (`{}`) selects all namespaces. API requests are never refused in "
-            "kube-system, or in the namespaces of the meter and the quota server. Required, "
-            "except for the Meter `nodes`."
+            "kube-system, or in the namespaces of the meter and the quota server. "
+            "For the Meter `nodes`, use `{}`."
         ),
         "labels": ListOf(
             doc="The label keys to copy from each object to its QuotaClaim, so that usage can be "
