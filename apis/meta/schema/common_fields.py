@@ -3,7 +3,7 @@
 from apis.meta.schema.structural import Format, Integer, ListOf, ListType, String, Struct
 
 
-def object_name(doc: str, *, immutable: bool = False) -> String:
+def object_name(doc: str = "", *, immutable: bool = False) -> String:
     """Returns the schema for a field that contains the name of another object.
 
     The name must be a valid DNS subdomain, because it becomes part of a storage key.
@@ -11,7 +11,7 @@ def object_name(doc: str, *, immutable: bool = False) -> String:
     return String(doc=doc, format=Format.DNS_SUBDOMAIN, immutable=immutable)
 
 
-def namespace_name(doc: str) -> String:
+def namespace_name(doc: str = "") -> String:
     return String(doc=doc, format=Format.DNS_LABEL)
 
 

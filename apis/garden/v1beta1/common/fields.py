@@ -36,7 +36,7 @@ fast.
 # References
 
 
-def quota_reference(doc: str, *, immutable: bool = True) -> Struct:
+def quota_reference(doc: str = "", *, immutable: bool = True) -> Struct:
     """Returns the schema of a reference to a quota, such as `spec.quotaRef`."""
     return Struct(
         doc=doc,
@@ -68,7 +68,6 @@ def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) 
     """Returns the schema of a map from metric names to quantities."""
     value = QuantityText(
         minimum=minimum,
-        doc="The amount of the metric.",
         instead_of_null="null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited",
     )
     return MapOf(doc=doc, values=value, max_properties=most, key_hint=_field_hint)

@@ -17,13 +17,11 @@ _NEEDS_VALUES: Final = {"In": True, "NotIn": True, "Exists": False, "DoesNotExis
 
 def label_selector(doc: str) -> Struct:
     requirement = Struct(
-        doc="A requirement on one label.",
         fields={
             "key": String(doc="The key of the label."),
             "operator": String(doc="How the label relates to `values`.", enum=tuple(_NEEDS_VALUES)),
             "values": ListOf(
-                doc="At least one value for `In` and `NotIn`, and none for the other operators.",
-                items=String(doc="A value of the label."),
+                doc="At least one value for `In` and `NotIn`, and none for the other operators.", items=String()
             ),
         },
         required=("key", "operator"),
@@ -31,9 +29,7 @@ def label_selector(doc: str) -> Struct:
     return Struct(
         doc=doc,
         fields={
-            "matchLabels": MapOf(
-                doc="Labels that must all have these values.", values=String(doc="The value of the label.")
-            ),
+            "matchLabels": MapOf(doc="Labels that must all have these values.", values=String()),
             "matchExpressions": ListOf(doc="Requirements that must all be met.", items=requirement),
         },
         # Unknown fields are refused rather than dropped, because `{team: blue}` would otherwise select

@@ -67,7 +67,6 @@ _OWN_VOLUME_ALIASES = {"volumeType": ("diskType",), "volumeSize": ("diskSize",)}
 _VOLUME_TYPES = ListOf(
     doc="The volume types that the provider offers.",
     items=Struct(
-        doc="A volume type.",
         fields={
             "name": String(doc="The name by which worker groups refer to the volume type.", min_length=1),
             "class": String(
@@ -103,7 +102,6 @@ def _provider(name: str) -> Struct:
     machine_types = ListOf(
         doc="The machine types that the provider offers.",
         items=Struct(
-            doc="A machine type.",
             fields={**_MACHINE_TYPE, **own},
             required=("name", "cpu", "memory", *own),
             preserve_unknown=True,

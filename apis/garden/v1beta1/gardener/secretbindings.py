@@ -136,7 +136,6 @@ def _secret_keys(obj: Object) -> tuple[str, ...]:
 
 def _schema(doc: str, secret: Struct) -> Schema:
     quota = Struct(
-        doc="A reference to a quota.",
         fields={
             "namespace": namespace_name("The namespace of the quota. Defaults to the binding's namespace."),
             "name": object_name("The name of the quota."),

@@ -61,7 +61,6 @@ def whole_gibi(nanos: int) -> int | None:
 
 
 _LIMIT = Struct(
-    doc="The limits for one type of object.",
     fields={
         "type": String(
             doc="The type of object that is limited: a whole shoot, a worker group, or a machine.", enum=TYPES

@@ -50,7 +50,7 @@ HEARTBEAT: Final = Schema(
             "meters": ListOf(
                 doc="The Meters whose objects the replica is watching. Those without an entry in the cluster's "
                 "`status.meters` are ignored, and are left out of the response.",
-                items=object_name("The name of a Meter."),
+                items=object_name(),
                 max_items=MAX_METERS,
             ),
             "delays": ListOf(

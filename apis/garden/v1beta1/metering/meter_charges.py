@@ -71,7 +71,6 @@ _VARIABLE = Struct(
 )
 
 _CHARGE = Struct(
-    doc="One component of an object's usage.",
     fields={
         "forEach": String(
             doc="A CEL expression that returns a list or a map. The entry is evaluated once for "

@@ -31,7 +31,6 @@ It is limited because the claim of every running pod stores a value for each key
 _MEGABYTE: Final = 10**6 * NANOS
 
 _PRICE = Struct(
-    doc="The price of one metric.",
     fields={
         "metric": String(doc="A metric that the Meter counts, such as `requests.cpu`."),
         "perHour": QuantityText(
@@ -51,7 +50,7 @@ _PRICE = Struct(
         "nodeLabels": MapOf(
             doc="For pods, the labels that a node must have for this price to apply. The last "
             "entry for each metric must have no labels.",
-            values=String(doc="The value of the label."),
+            values=String(),
         ),
     },
     required=("metric", "perHour"),

@@ -78,7 +78,6 @@ _MAX_NAMED: Final = 5
 _EPOCH: Final = "1970-01-01T00:00:00Z"
 
 _UNPRICED = Struct(
-    doc="An object that cannot be priced.",
     fields={
         "namespace": String(doc="The namespace of the object, if it has one.", max_length=63),
         "name": String(doc="The name of the object.", max_length=253),
@@ -97,13 +96,12 @@ _UNCONTROLLED = Struct(
 )
 
 _UNCOUNTED = Struct(
-    doc="A namespace with an object whose claim is refused or overdue.",
     fields={
         "name": namespace_name("The name of the namespace on the hub."),
         "labels": MapOf(
             doc="The namespace's labels in this cluster. They show which quotas are affected if "
             "the server's cluster has no such namespace.",
-            values=String(doc="The value of the label.", max_length=63),
+            values=String(max_length=63),
             max_properties=MAX_UNCOUNTED_LABELS,
         ),
     },
@@ -111,7 +109,6 @@ _UNCOUNTED = Struct(
 )
 
 ENTRY = Struct(
-    doc="The state of one Meter in this cluster.",
     atomic=True,
     fields={
         "name": object_name("The name of the Meter."),
@@ -132,7 +129,7 @@ ENTRY = Struct(
         "overdueEvictions": ListOf(
             doc="For the Meter `pods`, the quotas with a pod that is still running long after it should have been "
             f"evicted. If the list has {MAX_OVERDUE_QUOTAS} items, any quota may be affected.",
-            items=quota_reference("A quota whose budget is spent.", immutable=False),
+            items=quota_reference(immutable=False),
             max_items=MAX_OVERDUE_QUOTAS,
         ),
         "deviceClassMetrics": ListOf(
@@ -143,7 +140,7 @@ ENTRY = Struct(
         ),
         "excludedNamespaces": ListOf(
             doc="The namespaces that the meter ignores in this cluster, even if the Meter selects them.",
-            items=namespace_name("The name of a namespace."),
+            items=namespace_name(),
             max_items=MAX_EXCLUDED,
         ),
         "uncountedNamespaces": ListOf(

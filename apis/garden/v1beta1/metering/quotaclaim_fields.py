@@ -46,7 +46,7 @@ _OBJECT_REF = Struct(
         ),
         "labels": MapOf(
             doc="The object's labels, limited to the keys that its Meter lists. Used only in reports.",
-            values=String(doc="The value of the label.", max_length=63),
+            values=String(max_length=63),
             max_properties=MAX_LABELS,
         ),
     },
@@ -100,7 +100,6 @@ _NODE = Struct(
         "labels": ListOf(
             doc="The node labels that the Meter's prices refer to.",
             items=Struct(
-                doc="A label.",
                 fields={
                     "key": String(doc="The key of the label.", max_length=317),
                     "value": String(
@@ -125,9 +124,7 @@ _LINE_ITEMS = ListOf(
             "perHour": QuantityText(doc="The price of the amount in `per` for one hour.", minimum="0"),
             "per": QuantityText(doc="The amount of the metric that costs `perHour`, if it isn't 1.", minimum="1n"),
             "nodeLabels": MapOf(
-                doc="The node labels that chose the price.",
-                values=String(doc="The value of the label."),
-                max_properties=MAX_LABEL_KEYS,
+                doc="The node labels that chose the price.", values=String(), max_properties=MAX_LABEL_KEYS
             ),
         },
         required=("metric", "quantity", "perHour"),

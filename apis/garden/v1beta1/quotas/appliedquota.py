@@ -59,7 +59,7 @@ _SPEC = Struct(
         "machineTypes": ListOf(
             doc="The machine types that Shoots may use. If not set, they may use every type in their CloudProfile. "
             "Other types are refused even if `action` is `Warn`.",
-            items=String(doc="The name of a machine type."),
+            items=String(),
             semantics=ListType.SET,
         ),
         "currency": String(
@@ -110,13 +110,13 @@ _STATUS = Struct(
         "bindings": ListOf(
             doc="The names of the bindings in this namespace that refer to the quota. Empty if "
             "the quota selects the namespace.",
-            items=String(doc="The name of a binding."),
+            items=String(),
             semantics=ListType.SET,
         ),
         "terminatingBindings": ListOf(
             doc="The bindings that are being deleted. Usage cannot increase through these "
             "bindings, even if there is quota remaining.",
-            items=String(doc="The name of a binding."),
+            items=String(),
             semantics=ListType.SET,
         ),
         "shoots": Integer(doc="The number of Shoots in this namespace that count against the quota.", minimum=0),

@@ -53,11 +53,10 @@ UNITS_DOC: Final = (
 
 def budget_amounts(doc: str) -> MapOf:
     """Returns the schema for a map from metrics to budget amounts."""
-    amount = QuantityText(
-        doc="The amount of the metric, multiplied by hours.",
-        instead_of_null="null is not a valid amount: omit the metric instead",
+    amount = QuantityText(instead_of_null="null is not a valid amount: omit the metric instead")
+    return MapOf(
+        doc=f"{doc} Each amount must be greater than 0. {UNITS_DOC}", values=amount, max_properties=MAX_METRICS
     )
-    return MapOf(doc=f"{doc} {UNITS_DOC}", values=amount, max_properties=MAX_METRICS)
 
 
 BUDGET: Final = Struct(
@@ -107,7 +106,6 @@ def _amount(doc: str) -> QuantityText:
 
 
 _METRIC_STATUS = Struct(
-    doc="The budget of one metric.",
     fields={
         "state": String(
             doc=f"`{NEAR_LIMIT}` once spending reaches the quota's `warnAtPercent`, and "
@@ -123,7 +121,7 @@ _METRIC_STATUS = Struct(
             "has already run out. Absent if the budget will last until it renews.",
             format=Format.DATE_TIME,
         ),
-    },
+    }
 )
 
 

@@ -67,7 +67,8 @@ QUOTA_SPEC = Struct(
         "namespaceSelector": label_selector(
             "Selects the namespaces that this quota applies to, by their labels. An empty "
             "selector (`{}`) selects all namespaces. It is required for scope `shared`, and not "
-            "allowed for scope `secret`. Bindings cannot refer to a quota that has a selector. "
+            "allowed for scope `secret`, or together with `clusterLifetimeDays` or `machineTypes`. "
+            "Bindings cannot refer to a quota that has a selector. "
             "After the quota is created, you can change the selector, but you cannot add or "
             "remove it. To set it, you need permission to update quotas in all namespaces or, for "
             f"a child quota, the `{DIVIDE}` verb on the parent."
@@ -98,14 +99,16 @@ QUOTA_SPEC = Struct(
             "to any time within the lifetime, and a quota owner can choose any "
             "time. A new or shorter lifetime also applies to existing Shoots, but they are kept "
             "for at least a day (`--lifetime-grace`). A longer lifetime does not change their "
-            "expiration, but lets users postpone it. The lifetime applies even if `action` is `Warn`.",
+            "expiration, but lets users postpone it. The lifetime applies even if `action` is `Warn`. "
+            "Not allowed together with `namespaceSelector`.",
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),
         "machineTypes": ListOf(
             doc="The machine types that Shoots may use. If not set, they may use every type in their CloudProfile. "
-            "Other types are refused even if `action` is `Warn`.",
-            items=String(doc="The name of a machine type.", min_length=1),
+            "Other types are refused even if `action` is `Warn`. "
+            "Not allowed together with `namespaceSelector`.",
+            items=String(min_length=1),
             semantics=ListType.SET,
         ),
         "contact": String(

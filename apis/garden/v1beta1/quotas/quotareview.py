@@ -48,7 +48,6 @@ _SPEC = Struct(
 )
 
 _METRIC = Struct(
-    doc="The amounts of one metric.",
     fields={
         "requested": QuantityText(
             doc="The amount that would be added. It is negative if the Shoot would use less than it does now."
@@ -57,7 +56,7 @@ _METRIC = Struct(
         "hard": QuantityText(doc="The limit."),
         "left": QuantityText(doc="The remaining quota before the change. It is never negative."),
         "after": QuantityText(doc="The usage after the change."),
-    },
+    }
 )
 
 _QUOTA = Struct(
@@ -76,7 +75,6 @@ _QUOTA = Struct(
 )
 
 _WORKER = Struct(
-    doc="A worker group of the Shoot.",
     fields={
         "name": String(doc="The name of the worker group."),
         "largestAutoScalerMax": Integer(
@@ -86,7 +84,7 @@ _WORKER = Struct(
             minimum=0,
             maximum=MAX_MACHINES,
         ),
-    },
+    }
 )
 
 _CAUSE = Struct(
@@ -115,7 +113,7 @@ _STATUS = Struct(
             items=_WORKER,
         ),
         "expirationTime": String(doc="The time at which the cluster would be deleted.", format=Format.DATE_TIME),
-        "warnings": ListOf(doc="The warnings that the change would produce.", items=String(doc="A warning.")),
+        "warnings": ListOf(doc="The warnings that the change would produce.", items=String()),
         "resourceVersion": String(doc="The resourceVersion of the stored objects that the review is based on."),
     },
 )

@@ -51,16 +51,13 @@ _SPEC = Struct(
         ),
         "metrics": MapOf(
             doc=f"The amounts to add, by metric. A negative amount is a credit. {UNITS_DOC}",
-            values=QuantityText(
-                doc="The amount of the metric, multiplied by hours.",
-                instead_of_null="null is not a valid amount: omit the metric instead",
-            ),
+            values=QuantityText(instead_of_null="null is not a valid amount: omit the metric instead"),
             max_properties=MAX_METRICS,
         ),
         "quotas": ListOf(
             doc="The quotas whose budgets change, if their current period contains `date`. The default is the quotas "
             "that the namespace had at that time. An empty list changes no budget.",
-            items=quota_reference("A quota. Its parent only changes if it is listed too.", immutable=False),
+            items=quota_reference("A quota's parent only changes if it is listed too.", immutable=False),
             max_items=MAX_QUOTAS,
         ),
         "undoes": object_name(
@@ -92,18 +89,17 @@ _STATUS = Struct(
         "currency": String(doc="The currency of the metric `cost`. It is empty if the server has none."),
         "spendingChanges": ListOf(
             doc="The namespace's spending for `spec.date`, including the Corrections for that time.",
-            items=Struct(doc="The change to one metric.", fields=_CHANGE),
+            items=Struct(fields=_CHANGE),
         ),
         "budgetChanges": ListOf(
             doc="The budgets that changed. A credit never takes a budget's spending below zero.",
             items=Struct(
-                doc="The change to one metric of one budget.",
                 fields={
                     "quotaRef": quota_reference("The quota that has the budget.", immutable=False),
                     "period": String(doc="The period of the budget."),
                     "hard": String(doc="The amount of the budget, including grants."),
                     **_CHANGE,
-                },
+                }
             ),
         ),
     },

@@ -84,10 +84,8 @@ HEADING_FIELDS: Final = {
     ),
     "billingLabels": ListOf(
         doc="The namespace labels that you can group by, as set by the server's `--billing-labels` flag.",
-        items=String(doc="The key of a label."),
+        items=String(),
     ),
-    "warnings": ListOf(
-        doc="Reasons why this report may be incomplete or differ from what you expect.", items=String(doc="A sentence.")
-    ),
+    "warnings": ListOf(doc="Reasons why this report may be incomplete or differ from what you expect.", items=String()),
 }
 """The fields that a UsageReport and a Bill both have."""

@@ -64,7 +64,9 @@ def test_every_column_says_what_it_shows_and_age_comes_last() -> None:
 
 def test_every_declared_field_says_what_it_is() -> None:
     for resource in RESOURCES:
-        assert [path for path, node in walk(resource.schema.declaration, resource.kind) if not node.doc] == []
+        undescribed = [path for path, node in walk(resource.schema.declaration, resource.kind) if not node.doc]
+        # The description of a list or map also covers its elements.
+        assert [path for path in undescribed if not path.endswith(("[]", "{}"))] == []
 
 
 def test_nothing_is_filled_in_or_rewritten_in_a_struct_that_preserves_unknown_fields() -> None:
