@@ -109,7 +109,7 @@ def test_the_chart_can_be_installed_changed_and_removed_with_kubectl(empty: Node
     until(lambda: node.attempt(*dry_run).returncode, 1)
     node.shell(example("docs/tasks/chart.md", "kubectl-meter-off"))
     assert team.charged_objects() == set()
-    until(lambda: team.create_pod("third", pod_spec()).stderr, "")
+    until(lambda: team.create_pod("third", pod_spec()).returncode, 0)
 
     node.shell(example("docs/tasks/chart.md", "kubectl-delete"), cwd=tmp_path)
     wait_until_removed(node)

@@ -81,7 +81,7 @@ def test_one_value_cures_a_full_etcd_and_larger_volumes_allow_more(team: Team, t
     upgrade(node, tmp_path, example(GUIDE, "raise-quota"))
 
     assert size_limits(node) == [4 * SMALL_GIB] * 3
-    until(lambda: team.create_pod("second", pod_spec()).stderr, "")
+    until(lambda: team.create_pod("second", pod_spec()).returncode, 0)
 
     pods = our_pods(node)
     node.shell(example(GUIDE, "expand-volumes"))
@@ -92,7 +92,7 @@ def test_one_value_cures_a_full_etcd_and_larger_volumes_allow_more(team: Team, t
     assert size_limits(node) == [8 * SMALL_GIB] * 3
     claims = [*node.items(OURS, "pvc", MEMBERS), *node.get(OURS, ETCD)["spec"]["volumeClaimTemplates"]]
     assert [claim["spec"]["resources"]["requests"]["storage"] for claim in claims] == ["32Gi"] * 4
-    until(lambda: team.create_pod("third", pod_spec()).stderr, "")
+    until(lambda: team.create_pod("third", pod_spec()).returncode, 0)
     assert "used: pods=3, limited: pods=3" in team.create_pod("fourth", pod_spec()).stderr
 
 
@@ -156,7 +156,7 @@ def test_moving_to_another_etcd_keeps_the_changes_since_the_last_backup(team: Te
 
         assert node.items(OURS, "pods,pvc", MEMBERS) == []
         assert node.get(team.namespace, "squota", team.name)["spec"]["metrics"] == {"pods": "77"}
-        until(lambda: team.create_pod("second", pod_spec()).stderr, "")
+        until(lambda: team.create_pod("second", pod_spec()).returncode, 0)
         until(team.used, {"pods": "2"})
         until(lambda: first_error(node), "")
         node.shell("quotaapi doctor --wake")
