@@ -244,6 +244,13 @@ class Reader(Protocol):
         """
         ...
 
+    def by_key(self, key: str) -> Record | None:
+        """Returns the cached record under `key`, or None if there is none.
+
+        It sees the same state as `by_index`, even while the cache reloads, so the record may be stale too.
+        """
+        ...
+
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> Sequence[Record]:
         """Returns up to `limit` records that one of the cache's indexes lists under `value`, in key order.
 

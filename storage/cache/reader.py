@@ -86,6 +86,9 @@ class CacheReader:
     def uncached_version(self, folder: str) -> object:
         return self._cache.uncached_version(folder)
 
+    def by_key(self, key: str) -> Record | None:
+        return self._cache.record(key)
+
     def by_index(self, resource: str, index: str, value: str, *, limit: int = 0) -> Sequence[Record]:
         return self._cache.by_index(resource, index, value, limit=limit)
 

@@ -1,8 +1,7 @@
 """API requests and controllers only parse the quotas that have changed, and never use an outdated result."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator
 from copy import deepcopy
 from unittest.mock import patch
 
@@ -14,7 +13,6 @@ from admission.parsed_records import MAX_BODY_BYTES
 from admission.plugins.bounds.child_quotas import ChildQuotas
 from admission.plugins.rights.eviction_rights import EvictionRights
 from admission.plugins.warnings.enforcement import EnforcementWarnings
-from apis.garden.storage_keys import resource_prefix
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.register import APPLIED_QUOTA, BY_KIND, DIVISIBLE_QUOTA, QUOTA
 from apis.meta.encoding.codec import Decoded
@@ -27,6 +25,7 @@ from quotaapi.apiserver.registry.request_options import DeleteOptions, WriteOpti
 from quotaapi.quotaserver.quota_tree import QuotaTreeReader
 from quotaapi.quotaserver.scan_cache import PRUNE_AFTER
 from storage.interface import ListOptions, Page
+from tests.helpers.in_process.decoding import decoded_objects
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.stored_registry import StoredRegistry, a_stored_registry
 from tests.helpers.objects.builders import a_meter, a_quota
@@ -111,21 +110,6 @@ async def server() -> AsyncIterator[Server]:
         yield started
 
 
-@contextmanager
-def decoded_quotas() -> Iterator[set[str]]:
-    """Collects the names of the stored quotas that are decoded. No quota can be parsed without that."""
-    names: set[str] = set()
-    decode = Record.object
-
-    def counting(record: Record) -> Object:
-        if record.key.startswith(resource_prefix(QUOTA.plural)):
-            names.add(str(QuotaRef.of_key(record.key)))
-        return decode(record)
-
-    with patch.object(Record, "object", counting):
-        yield names
-
-
 async def use_all_and_edit_one(server: Server) -> None:
     """Has 2,000 quotas parsed. Then it changes their statuses, and the spec of team-7."""
     quotas = many_quotas()
@@ -138,9 +122,9 @@ async def use_all_and_edit_one(server: Server) -> None:
 async def test_a_list_of_applied_quotas_only_parses_its_own_and_those_that_have_changed(server: Server) -> None:
     await use_all_and_edit_one(server)
 
-    with decoded_quotas() as first:
+    with decoded_objects(QUOTA) as first:
         assert (await server.applied()).keys() == {"department-0", "own"}
-    with decoded_quotas() as second:
+    with decoded_objects(QUOTA) as second:
         await server.applied()
         await server.registry.served[DIVISIBLE_QUOTA.plural].list("leads", list_query(DIVISIBLE_QUOTA, ""))
 
@@ -151,7 +135,7 @@ async def test_a_list_of_applied_quotas_only_parses_its_own_and_those_that_have_
 async def test_an_edit_of_a_selector_only_parses_the_quotas_that_have_changed(server: Server) -> None:
     await use_all_and_edit_one(server)
 
-    with decoded_quotas() as decoded:
+    with decoded_objects(QUOTA) as decoded:
         await server.update(a_child("own", GOLD, team="other"))
         selectors = await server.registry.resolver.selectors()
 
