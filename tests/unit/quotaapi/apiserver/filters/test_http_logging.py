@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import subprocess
 from itertools import count
 
 import pytest
@@ -10,10 +11,13 @@ from aiohttp.test_utils import make_mocked_request
 
 from apis.group import GARDEN_V1BETA1
 from apis.meta import trace
+from apis.meta.user import UserInfo
 from quotaapi.apiserver.endpoints.request import request_info
 from quotaapi.apiserver.endpoints.request.exchange import BatchItem, Exchange
 from quotaapi.apiserver.filters.http_logging import with_http_logging
 from quotaapi.apiserver.offload import ThreadOffload
+from quotaapi.cli.log_format import TextFormatter
+from tests.helpers.documented import example
 from tests.helpers.fakes.clock import NOW
 
 PATH = "/apis/garden.sapcloud.io/v1beta1/quotas"
@@ -38,11 +42,13 @@ async def logged(
     *,
     every: bool = False,
     writes: bool = False,
+    user: str = "alice",
 ) -> list[logging.LogRecord]:
     """The records of one request with two steps. Each reading of the clock is `step_seconds` later."""
     caplog.set_level(logging.INFO)
     ticks = count()
     exchange = an_exchange(method, query)
+    exchange.user = UserInfo(user, ())
 
     async def endpoint(_exchange: Exchange) -> web.StreamResponse:
         trace.step("filters")
@@ -120,3 +126,14 @@ async def test_routine_changes_are_only_logged_if_they_fail(caplog, suffix, is_i
     await with_http_logging(endpoint, lambda: 0, every=False, writes=True, routine=["status"])(exchange)
 
     assert len(caplog.records) == lines
+
+
+async def test_the_guides_command_counts_slow_requests_by_user(caplog) -> None:
+    for user, step_seconds in (("mallory", 0.2), ("alice", 0.2), ("bob", 0.001), ("mallory", 0.2)):
+        await logged(caplog, "POST", step_seconds, writes=True, user=user)
+    log = "\n".join(map(TextFormatter().format, caplog.records))
+    script = "kubectl() { cat; }\n" + example("docs/tasks/troubleshooting.md", "slow-requests")
+
+    counts = await asyncio.to_thread(subprocess.check_output, ["sh", "-c", script], input=log, text=True)
+
+    assert counts.split() == ["2", 'user="mallory"', "1", 'user="alice"']
