@@ -36,6 +36,7 @@ from quotaapi.console.model.limits import (
     tightest_budgets,
     when_spent_text,
 )
+from quotaapi.console.model.unpriced import unpriced_warning
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.usage_reports import read_currency
@@ -180,6 +181,7 @@ _TEMPLATES.filters.update(
     state_badge=state_badge,
     terms=more_text,
     titled=metric_title,
+    unpriced_warning=unpriced_warning,
     urgency=urgency,
     usual_first=usual_first,
     when_spent=when_spent_text,
