@@ -10,6 +10,7 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_meter, a_quota
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.ui.installation import ADMIN, OPERATOR, RULES, Installation, installed
@@ -101,6 +102,24 @@ def test_the_quotas_form_a_tree_with_the_largest_spenders_first(site) -> None:
     assert page.texts(".depth-1 a") == ["leads/vision", "leads/speech"]
 
 
+@pytest.mark.parametrize("path", ["/", "/?quotas-sort=name", "/usage?by=quota"])
+def test_the_row_without_a_quota_is_not_counted_as_one(site, path: str) -> None:
+    page = Reader(site.url, ADMIN, path)
+
+    assert "" in quotas(page)
+    page.shows("h2", "Quotas", 4)
+
+
+@pytest.mark.parametrize(
+    ("asked", "facts"),
+    [("finance/research", ("leads/speech", "still apply", "2 left")), ("leads/speech", ("finance/research", "9 more"))],
+)
+def test_the_request_form_says_how_much_the_other_quota_has_left(site, asked: str, facts: tuple[str, ...]) -> None:
+    form = Reader(site.url, ADMIN, f"/namespaces/speech/ask?quota={asked}")
+
+    assert mentions(form.hint("GPUs"), *facts)
+
+
 def test_sorting_ranks_the_quotas_of_all_depths_and_can_be_undone(site) -> None:
     page = Reader(site.url, ADMIN)
     tree = list(quotas(page))
@@ -179,6 +198,8 @@ def test_the_number_of_refusals_leads_to_those_refusals_and_the_parents(
     assert int(number) == sum(map(int, expected.values()))
     by_parent = {"train": "1"} if quota == "leads/vision" else {}
     assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected | by_parent
+    assert page.texts("#refusals h2 .badge") == [str(int(number) + len(by_parent))]
+    page.shows("#refusals small", "attempt", "overview", "kubectl quota why")
 
 
 @pytest.mark.usefixtures("_refusals")

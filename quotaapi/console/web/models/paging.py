@@ -22,6 +22,8 @@ class Excerpt(Generic[T]):
     `key` identifies the list in the URL. For example, if it is `quotas`, the query parameter `quotas`
     contains the search and `quotas-page` the page number. `total` is the number of rows that match the
     search. `empty` is true if the list has no rows at all, regardless of the search.
+
+    `count` is the number in the list's heading. It differs from `total` if not every row stands for one item.
     """
 
     key: str
@@ -30,6 +32,7 @@ class Excerpt(Generic[T]):
     page: int
     pages: int
     empty: bool
+    count: int
 
 
 def excerpt(
@@ -45,7 +48,7 @@ def excerpt(
     asked = integer(query.get(f"{key}-page", ""))
     page = max(1, min(pages, asked)) if isinstance(asked, int) else 1
     shown = rows[(page - 1) * size : page * size]
-    return Excerpt(key, shown, len(rows), page, pages, empty)
+    return Excerpt(key, shown, len(rows), page, pages, empty, count=len(rows))
 
 
 def matching(rows: Sequence[T], search: str, text: Callable[[T], str]) -> Sequence[T]:

@@ -175,12 +175,13 @@ def table(
     order: str = "",
     cut_off: str = "",
     page_size: int = PAGE_SIZE,
+    count: Callable[[T], int] = lambda _row: 1,
 ) -> Table[T]:
     """Builds a table that is filtered, sorted and paginated according to the URL's `query`.
 
     The first column must contain the row's name. `order` is the default sort order, which is used unless the
     query has a valid one. Sorting is stable, and puts empty cells last. A column that is empty in all rows
-    only appears in the CSV export.
+    only appears in the CSV export. `count` returns how much a row adds to the number in the table's heading.
     """
     columns = [replace(column, shown=column.shown and any(column.cell(row).text for row in rows)) for column in columns]
     by_order = {sign + column.key: column for column in columns for sign in ("", "-")}
@@ -190,7 +191,7 @@ def table(
     if order in by_order:
         found = _sorted(found, by_order[order], descending=order.startswith("-"))
     page = {f"{key}-page": query.get(f"{key}-page", "")}
-    part = replace(excerpt(found, page, key, str, page_size), empty=not rows)
+    part = replace(excerpt(found, page, key, str, page_size), empty=not rows, count=sum(map(count, found)))
     return Table(columns, found, part, order, cut_off, len(rows) - len(part.rows))
 
 

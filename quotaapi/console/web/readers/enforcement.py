@@ -37,6 +37,7 @@ async def refusals(visit: Visit, query: RefusalQuery) -> tuple[Table[Refusal] | 
         found.rows[:MAX_REFUSALS],
         visit.query,
         order="-last",
+        count=lambda refusal: refusal.count,
         cut_off=f"{cut_off} {found.partial_note}".strip() if len(found.rows) > MAX_REFUSALS else found.partial_note,
     )
     return listed, next(urgent, None)
