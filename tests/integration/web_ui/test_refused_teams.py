@@ -149,3 +149,37 @@ def test_a_team_sees_that_too_many_quotas_select_its_namespace(site, capsys) -> 
     advice = capsys.readouterr().err
     assert "selectors" in advice
     assert "quotaclaims" not in advice
+
+
+def test_the_row_without_a_child_quota_is_not_counted_as_a_quota(site) -> None:
+    page = Reader(site.url, ADMIN, "/?quotas=platform/research")
+
+    assert len(page.rows()) == 3
+    page.shows("#quotas h2", 2)
+
+
+@pytest.fixture(scope="module")
+def _quiet_team(site: Installation) -> None:
+    site.cluster.add_namespace("quiet", labels={"team": "quiet"})
+    site.have(a_shared_quota("platform/quiet", {"example.com/licenses": "6"}, team="quiet"))
+
+
+@pytest.mark.usefixtures("_quiet_team")
+@pytest.mark.parametrize(
+    ("user", "path", "selector"),
+    [
+        (ADMIN, "/namespaces/quiet", "#refusals"),
+        (ADMIN, "/quotas/platform/quiet", "#refusals"),
+        ("view@quiet", "/?namespace=quiet", ".calm"),
+    ],
+)
+def test_a_page_without_refusals_only_speaks_for_limits_and_budgets(site, user: str, path: str, selector: str) -> None:
+    Reader(site.url, site.user(user), path).shows(selector, "limit", "budget", "kubectl quota why")
+
+
+@pytest.mark.usefixtures("_quiet_team")
+@pytest.mark.parametrize("scope", ["--namespace=quiet", "--quota=platform/quiet"])
+def test_the_plugin_without_refusals_only_speaks_for_limits_and_budgets(site, capsys, scope: str) -> None:
+    assert site.plugin(ADMIN, "refusals", scope) == 0
+
+    assert mentions(capsys.readouterr().err, "limit", "budget", "kubectl quota why")

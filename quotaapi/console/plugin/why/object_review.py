@@ -61,7 +61,7 @@ class ObjectReview:
             need.causes.append({"reason": OBJECTION, "message": why})
         if has_unknown_controller(stored):
             need.doubts.append(_unknown_controller(need))
-            need.notes.append("To see whether any of its pods were refused, run `kubectl quota refusals`.")
+            need.notes.append("To see whether a limit or a budget refused its pods, run `kubectl quota refusals`.")
         return await self._with_pods(need, stored, stored)
 
     async def of_manifest(self, obj: Object) -> list[Need]:
