@@ -12,11 +12,7 @@ from hack.bench.workloads import Object
 
 _DEFAULT_PODS = 40_000
 _DEFAULT_NAMESPACES = 2000
-_LARGER = (
-    "resources.limits.memory=1536Mi",
-    "meter.resources.limits.memory=1Gi",
-    "etcd.quotaGiB=4",
-)
+_LARGER = ("resources.limits.memory=1536Mi", "meter.resources.limits.memory=1Gi", "etcd.quotaGiB=4")
 
 _ONLY_IN_A_POD = (
     *("--bind-address=", "--secure-port=", "--listen=", "--service=", "--tls-"),

@@ -16,7 +16,7 @@ def unpriced_warning(meter: ReadOnlyObject, clusters: Sequence[Object]) -> str:
     The meters inside Shoots are left out, because a tenant controls what they report.
     """
     # A user who may not list the clusters only has the Meter's total.
-    reports = reports_for(meter, clusters) or [ClusterReport("", dict_at(meter, "status"))]
+    reports = reports_for(meter, clusters) or [ClusterReport("", dict(dict_at(meter, "status")))]
     affected = [report for report in reports if report.entry.get("unpricedObjects") and not report.is_shoot]
     if not affected:
         return ""
