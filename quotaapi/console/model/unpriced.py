@@ -23,7 +23,7 @@ def unpriced_warning(meter: ReadOnlyObject, clusters: Sequence[Object]) -> str:
 
     count = sum(report.entry["unpricedObjects"] for report in affected)
     place = f" in {some_names([report.cluster for report in affected])}" if len(reports) > 1 else ""
-    text = f"The Meter {text_at(meter, 'metadata', 'name')} cannot price {count:,} of its objects{place}."
+    text = f"The Meter for {text_at(meter, 'metadata', 'name')} cannot price {count:,} of its objects{place}."
     if text_at(meter, "spec", "action") == DENY and any(map(_is_enforcing, affected)):
         text += " With the action Deny, it refuses new objects that have the same problem."
     return text
