@@ -111,6 +111,9 @@ def test_the_chart_can_be_installed_changed_and_removed_with_kubectl(empty: Node
     assert team.charged_objects() == set()
     until(lambda: team.create_pod("third", pod_spec()).returncode, 0)
 
+    add_values(tmp_path / VALUES_FILE, "meter: {enabled: false}")
+    apply_with_kubectl(node, tmp_path)
+    assert team.charged_objects() == set()
     node.shell(example("docs/tasks/chart.md", "kubectl-delete"), cwd=tmp_path)
     wait_until_removed(node)
     assert team.create_pod("fourth", pod_spec()).returncode == 0
