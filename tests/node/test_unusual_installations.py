@@ -3,6 +3,7 @@
 This file sorts near the end, because it removes the installation on which the pods of `test_eviction.py` depend.
 """
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -79,11 +80,21 @@ def apply_with_kubectl(node: Node, clone: Path) -> None:
     node.shell(example("docs/tasks/chart.md", "kubectl-wait"))
 
 
-def test_the_chart_can_be_installed_changed_and_removed_with_kubectl(empty: Node, tmp_path: Path) -> None:
-    node = empty
-    node.kubectl("delete", "namespace", "quotaapi", "--ignore-not-found", TIMEOUT)
+@pytest.fixture
+def _without_helm(empty: Node, tmp_path: Path) -> Iterator[None]:
+    """Prepares `tmp_path` for the guide's commands. Cleans up even after a failure, because `uninstall` needs Helm."""
+    empty.kubectl("delete", "namespace", "quotaapi", "--ignore-not-found", TIMEOUT)
     (tmp_path / "hack").symlink_to(ROOT / "hack")
     (tmp_path / VALUES_FILE).write_text(example("docs/tasks/install.md", "first-values"))
+    yield
+    empty.shell(example("docs/tasks/chart.md", "kubectl-meter-off"))
+    empty.shell(example("docs/tasks/chart.md", "kubectl-delete"), cwd=tmp_path)
+    uninstall(empty)
+
+
+@pytest.mark.usefixtures("_without_helm")
+def test_the_chart_can_be_installed_changed_and_removed_with_kubectl(empty: Node, tmp_path: Path) -> None:
+    node = empty
     team = Team(node, "kubectl-team")
 
     node.shell(example("docs/tasks/chart.md", "kubectl-namespace"))
@@ -118,7 +129,6 @@ def test_the_chart_can_be_installed_changed_and_removed_with_kubectl(empty: Node
     wait_until_removed(node)
     assert team.create_pod("fourth", pod_spec()).returncode == 0
     node.kubectl("delete", "namespace", team.name, TIMEOUT)
-    node.shell(example("docs/tasks/install.md", "delete-volumes"))
 
 
 def test_an_installation_with_a_wrong_storage_class_harms_nothing(empty: Node) -> None:
