@@ -134,7 +134,7 @@ class Reader:
         return [dict(zip(names, map(text_of, row), strict=True)) for row in rows]
 
     def count(self) -> int:
-        """Returns the number of rows on all pages of the first table, as its heading says."""
+        """Returns the number in the first table's heading, which covers all of its pages."""
         badge = next(span for span in self.page.iter("span") if span.get("class") == "badge amount")
         return int(text_of(badge).split()[0].replace(",", ""))
 

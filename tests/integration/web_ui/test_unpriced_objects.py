@@ -58,6 +58,15 @@ def test_the_warning_names_the_member_and_only_mentions_refusals_under_deny(acti
         assert ("refuse" in text) is refuses
 
 
+def test_the_warning_does_not_say_that_a_silent_meter_refuses_objects() -> None:
+    clusters = [a_cluster("west", 7, "NoHeartbeat")]
+
+    (text,) = [item.text for item in meter_items([a_meter_in(clusters)], clusters) if item.rank == Rank.IN_DOUBT]
+
+    assert mentions(text, 7)
+    assert "refuse" not in text
+
+
 def test_a_shoots_objects_cause_no_warning() -> None:
     clusters = [a_cluster("east", 0), SHOOT]
     meter = a_meter_in(clusters)
