@@ -110,6 +110,13 @@ def test_the_row_without_a_quota_is_not_counted_as_one(site, path: str) -> None:
     page.shows("h2", "Quotas", 4)
 
 
+def test_the_bill_does_not_count_the_row_without_a_quota_either(site) -> None:
+    page = Reader(site.url, ADMIN, "/bill?by=quota")
+
+    assert "" in quotas(page)
+    assert page.count() == 4
+
+
 @pytest.mark.parametrize(
     ("asked", "facts"),
     [("finance/research", ("leads/speech", "still apply", "2 left")), ("leads/speech", ("finance/research", "9 more"))],
