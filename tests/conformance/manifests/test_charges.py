@@ -3,9 +3,12 @@
 import pytest
 import yaml
 
+from admission.enforcement.volume_checks import uncharged_volumes, volume_metrics
+from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.meta.values import Object
-from tests.helpers.objects.admission_examples import charge_by
+from tests.helpers.objects.admission_examples import charge_by, record_of
 from tests.helpers.objects.gardener_manifests import MANIFESTS
+from tests.helpers.server.process import ROOT
 
 CHARGES = {
     # 2 x ecs.sn2ne.xlarge (4, 16Gi), each with 30Gi of cloud_efficiency
@@ -35,3 +38,11 @@ def manifest(name: str) -> Object:
 def test_an_example_shoot_is_charged_exactly(provider: str) -> None:
     charged = charge_by(manifest(f"90-shoot-{provider}"), manifest(f"30-cloudprofile-{provider}"))
     assert charged.charge == {**CHARGES[provider], "loadbalancer": "1", "shoots": "1"}
+
+
+def test_our_example_profile_has_every_volume_class_that_the_proposals_quota_limits() -> None:
+    """Otherwise, the quota's condition `Enforced` would be Unknown."""
+    profile = yaml.safe_load((ROOT / "hack/examples/1-cloudprofile.yaml").read_text())
+    known = volume_metrics([record_of(profile)])
+
+    assert not uncharged_volumes(limited_metrics(manifest("60-quota-trial-aws-secret")["spec"]), known)
