@@ -206,7 +206,8 @@ def test_the_number_of_refusals_leads_to_those_refusals_and_the_parents(
     by_parent = {"train": "1"} if quota == "leads/vision" else {}
     assert {row["Namespace"]: row["Attempts"] for row in page.rows()} == expected | by_parent
     assert page.texts("#refusals h2 .badge") == [str(int(number) + len(by_parent))]
-    page.shows("#refusals small", "attempt", "overview", "kubectl quota why")
+    page.shows("#refusals small", "attempt", "kubectl quota why")
+    assert mentions(page.text("refusals"), "overview", "parent") == (quota == "leads/vision")
 
 
 @pytest.mark.usefixtures("_refusals")

@@ -166,15 +166,22 @@ def _quiet_team(site: Installation) -> None:
 
 @pytest.mark.usefixtures("_quiet_team")
 @pytest.mark.parametrize(
-    ("user", "path", "selector"),
-    [
-        (ADMIN, "/namespaces/quiet", "#refusals"),
-        (ADMIN, "/quotas/platform/quiet", "#refusals"),
-        ("view@quiet", "/?namespace=quiet", ".calm"),
-    ],
+    ("user", "path"),
+    [(ADMIN, "/namespaces/quiet"), (ADMIN, "/quotas/platform/quiet"), ("view@quiet", "/?namespace=quiet")],
 )
-def test_a_page_without_refusals_only_speaks_for_limits_and_budgets(site, user: str, path: str, selector: str) -> None:
-    Reader(site.url, site.user(user), path).shows(selector, "limit", "budget", "kubectl quota why")
+def test_a_page_without_refusals_only_speaks_for_limits_and_budgets(site, user: str, path: str) -> None:
+    page = Reader(site.url, site.user(user), path)
+
+    page.shows("#refusals", "limit", "budget", "kubectl quota why")
+    assert page.text().count("other reasons") == 1
+
+
+def test_a_quota_for_bindings_mentions_neither_pods_nor_parents_under_refusals(site) -> None:
+    site.have(a_quota(name="trial-project", scope="project", metrics={"cpu": "20"}))
+
+    text = Reader(site.url, ADMIN, "/quotas/garden-trial/trial-project").text("refusals")
+
+    assert [word for word in ("pods", "parent", "above") if word in text] == []
 
 
 @pytest.mark.usefixtures("_quiet_team")
