@@ -67,6 +67,14 @@ def test_the_warning_does_not_say_that_a_silent_meter_refuses_objects() -> None:
     assert "refuse" not in text
 
 
+def test_the_warning_adds_up_two_clusters_and_mentions_refusals_if_one_enforces() -> None:
+    clusters = [a_cluster("east", 2, action="Warn"), a_cluster("west", 7)]
+
+    (item,) = meter_items([a_meter_in(clusters)], clusters)
+
+    assert mentions(item.text, 9, "east", "west", "refuses")
+
+
 def test_a_shoots_objects_cause_no_warning() -> None:
     clusters = [a_cluster("east", 0), SHOOT]
     meter = a_meter_in(clusters)
