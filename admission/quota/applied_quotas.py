@@ -24,7 +24,7 @@ from apis.garden.storage_keys import (
 )
 from apis.garden.v1beta1.common.fields import enforced_condition
 from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA, MAX_PERCENT
-from apis.garden.v1beta1.quotas.budget import WhenSpent, has_stopped_evicting
+from apis.garden.v1beta1.quotas.budget import WhenSpent, falls_back_to_deny
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot
@@ -122,7 +122,7 @@ def applied_spec(quota: Object) -> Object:
     spec = quota["spec"]
     # The meter checks the AppliedQuota just before it evicts a pod. An AppliedQuota has no deletionTimestamp,
     # so the spec itself must show that the quota has stopped evicting.
-    if has_stopped_evicting(quota):
+    if falls_back_to_deny(quota):
         spec = spec | {"budget": spec["budget"] | {"whenSpent": WhenSpent.DENY.value}}
     return {"quotaRef": reference, **{field: spec[field] for field in _FROM_SPEC if field in spec}}
 

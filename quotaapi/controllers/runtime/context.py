@@ -20,6 +20,7 @@ from apis.meta.user import AUTHENTICATED, UserInfo
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform, WriteOptions, Written
 from quotaapi.apiserver.registry.store import Store
+from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Backend, Reader
 
 T = TypeVar("T")
@@ -54,6 +55,7 @@ class ControllerContext:
     reader: Reader
     transactor: Transactor
     evaluator: QuotaEvaluator
+    resolver: SelectionResolver
     views: ViewCache
     stores: Mapping[str, Store]
     fencing_token: Callable[[], FencingToken]

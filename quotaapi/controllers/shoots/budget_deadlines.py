@@ -1,8 +1,8 @@
 """Implements `whenSpent: Expire`, which deletes shoots after their budget is spent.
 
 When a budget with this setting is spent, this controller gives each affected shoot a deadline. If the budget
-is no longer spent, it withdraws the deadline. Otherwise, the expiration controller deletes the shoot at the
-deadline, after checking that the deadline still applies.
+is no longer spent, or the shoot leaves the quota, it withdraws the deadline. Otherwise, the expiration controller
+deletes the shoot at the deadline, after checking that the deadline still applies.
 
 A shoot's grace period starts when the shoot gets its deadline. So its users get the full period, even if the
 server was down when the budget ran out.
@@ -23,7 +23,7 @@ from admission.quota.model.spending import millis_of
 from admission.quota.model.views import QuotaView
 from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.deadline_change import DeadlineChange
-from apis.garden.storage_keys import resource_prefix, split_object_key
+from apis.garden.storage_keys import namespace_of_ledger, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.fields import EXHAUSTED
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
@@ -41,7 +41,8 @@ from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.controllers.runtime.controller import ALL, Controller, Watch, for_each, indexes_changed
 from quotaapi.controllers.shoots.shoot_updates import LIFETIME_USER, Proposal, propose_expiration, update_shoot
 from quotaapi.kube.controller_loop import Again
-from storage.interface import Event, Reader
+from quotaapi.quotaserver.ledger_indexes import selected_ledgers
+from storage.interface import Event
 
 _CHECK_SECONDS: Final = 5.0
 _SETTLE_SECONDS: Final = 1.0
@@ -130,7 +131,7 @@ async def _shoots_to_expire(
             if not (spent := expiring_metrics(quota, ledger.header, now_millis)):
                 continue
             if quota.key not in users:
-                users[quota.key] = dict(_shoots_by_namespace(context.reader, quota))
+                users[quota.key] = dict(_shoots_by_namespace(context, quota))
             own = (split_object_key(key)[1],)
             for namespace in users[quota.key] if quota.scope.has_total else own:
                 for shoot in users[quota.key].get(namespace, ()):
@@ -138,11 +139,13 @@ async def _shoots_to_expire(
                         yield quota, shoot
 
 
-def _shoots_by_namespace(reader: Reader, quota: QuotaView) -> Iterator[tuple[str, Sequence[Record]]]:
+def _shoots_by_namespace(context: ControllerContext, quota: QuotaView) -> Iterator[tuple[str, Sequence[Record]]]:
+    reader = context.reader
     name = str(quota.ref)
     if quota.selects:
-        for usage in reader.by_index(QUOTA_USAGE.plural, "quota", name):
-            _, namespace, _ = split_object_key(usage.key)
+        # The QuotaUsages won't do, because one with a grant remains after its namespace has left the quota.
+        for ledger in selected_ledgers(reader, context.views, quota):
+            namespace = namespace_of_ledger(ledger.key)
             yield namespace, reader.cached(resource_prefix(SHOOT.plural, namespace)) or ()
         return
     found: dict[str, list[Record]] = {}

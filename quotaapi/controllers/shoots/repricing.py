@@ -69,6 +69,6 @@ async def _propose(context: ControllerContext, _record: Record, shoot: Object) -
         committed = await context.evaluator.admit_change(
             change, path=change.path, seen=Snapshot(record.key, record), fencing_token=context.fencing_token()
         )
-        return committed is not None
+        return committed is not None and record.key in committed.records
 
     return shoot, commit

@@ -296,13 +296,16 @@ def test_a_user_gets_from_a_refusal_to_a_sent_request(user, cluster) -> None:
     assert sent["status"]["requestedBy"] == "system:serviceaccount:students:eve"
 
 
-def test_a_user_extends_a_cluster_by_the_days_that_were_granted(user, cluster, institute) -> None:
+def test_a_users_cluster_gets_the_days_that_were_granted(user, cluster, institute) -> None:
+    def expiration() -> datetime:
+        annotations = cluster.get("shoot", "thesis", "-n", "students")["metadata"]["annotations"]
+        return datetime.fromisoformat(annotations[EXPIRATION])
+
+    cluster.wait(lambda: expiration() == institute.now + timedelta(days=4 + 7))
     user.click("thesis")
     user.click("Extend")
-    user.click("Extend the cluster")
 
-    annotations = cluster.get("shoot", "thesis", "-n", "students")["metadata"]["annotations"]
-    assert datetime.fromisoformat(annotations[EXPIRATION]) == institute.now + timedelta(days=4 + 7)
+    user.sees("21 days")
 
 
 def test_an_admin_sets_prices_and_a_budget_for_a_team(admin, cluster) -> None:

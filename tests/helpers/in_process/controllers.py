@@ -35,6 +35,7 @@ def context_of(
         transactor=options.transactor,
         views=ViewCache(),
         evaluator=absent,
+        resolver=absent,
         stores=stores,
         fencing_token=absent,
         run_write=run_write,

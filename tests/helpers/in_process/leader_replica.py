@@ -49,6 +49,7 @@ class LeaderReplica:
             context_of({SHOOT.plural: shoots}, clock=lambda: self.one.now, run_write=run_write),
             backend=self.backend,
             evaluator=self.one.evaluator,
+            resolver=self.one.resolver,
             fencing_token=self.fencing_token,
         )
 

@@ -137,7 +137,11 @@ class World:
     def leader(self) -> ControllerContext:
         context = context_of(self.registry.served)
         return replace(
-            context, backend=self.registry.backend, evaluator=self.registry.evaluator, fencing_token=lambda: self.token
+            context,
+            backend=self.registry.backend,
+            evaluator=self.registry.evaluator,
+            resolver=self.registry.resolver,
+            fencing_token=lambda: self.token,
         )
 
 

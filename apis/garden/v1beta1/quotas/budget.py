@@ -81,7 +81,7 @@ BUDGET: Final = Struct(
             f"`gracePeriod`. To create or update a quota with `Evict`, you need the `{EVICT}` "
             "verb on it, and each metric of the budget needs a limit. `Expire` schedules the "
             "Shoots that use the metric for deletion a day later (`--lifetime-grace`), unless the "
-            "budget renews or is raised by then. Volumes and other objects are never removed.",
+            "budget renews, is raised or stops applying to them by then. Volumes and other objects are never removed.",
             enum=tuple(action.value for action in WhenSpent),
             default=WhenSpent.DENY.value,
         ),
@@ -167,7 +167,7 @@ def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
 
     It is always `Deny` if the quota has `action: Warn`.
     """
-    if action_of(quota) is Action.WARN or has_stopped_evicting(quota):
+    if action_of(quota) is Action.WARN or falls_back_to_deny(quota):
         return WhenSpent.DENY
     return declared_when_spent(quota)
 
@@ -181,14 +181,20 @@ def is_evicting(quota: ReadOnlyObject) -> bool:
         return False
 
 
-def has_stopped_evicting(quota: ReadOnlyObject) -> bool:
-    """Returns whether a Quota has `whenSpent: Evict`, but no longer evicts pods because it is being deleted.
+def falls_back_to_deny(quota: ReadOnlyObject) -> bool:
+    """Returns whether a Quota no longer evicts pods or deletes Shoots, because it is being deleted.
 
     When a quota is deleted, it loses any extra budget that was granted through QuotaRequests. The remaining
-    budget might already be spent. A finalizer can then keep the quota around for any length of time. If the
-    quota still evicted pods during that time, deleting it would cause evictions.
+    budget might already be spent. A finalizer can then keep the quota around for any length of time. If its
+    `whenSpent` still applied during that time, deleting the quota would destroy workloads.
+
+    `Expire` stays in force for a quota without a selector, because its grants last as long as its bindings.
     """
-    return is_terminating(quota) and declared_when_spent(quota) is WhenSpent.EVICT
+    if not is_terminating(quota):
+        return False
+    declared = declared_when_spent(quota)
+    selects = at(quota, "spec", "namespaceSelector") is not None
+    return declared is WhenSpent.EVICT or (declared is WhenSpent.EXPIRE and selects)
 
 
 def declared_when_spent(quota: ReadOnlyObject | None) -> WhenSpent:

@@ -46,7 +46,8 @@ def _amounts(verb: str) -> dict[str, SchemaNode]:
             "after the grant has ended."
         ),
         "additionalLifetimeDays": Integer(
-            doc=f"The number of days that are {verb} in addition to the quota's clusterLifetimeDays.",
+            doc=f"The number of days that are {verb} in addition to the quota's clusterLifetimeDays. "
+            "A grant also postpones the expiration of existing Shoots, unless a user chose their date.",
             minimum=1,
             maximum=MAX_LIFETIME_DAYS,
         ),

@@ -54,6 +54,25 @@ async def test_shoots_are_charged_by_the_new_prices_and_every_revision_is_exact(
     assert leader.backend.commits - before <= 5
 
 
+async def test_a_shoot_is_not_counted_for_sharing_anothers_transaction(leader: LeaderReplica, counted) -> None:
+    await leader.one.put(builders.a_profile(name="other"))
+    await leader.one.put(builders.a_shoot("changed", profile="other"))
+    await leader.one.put(builders.a_shoot())
+    await leader.one.put(builders.a_profile(name="other", machines=DEARER))
+    await reprice(leader)
+    both = asyncio.Barrier(2)
+
+    async def validate(attributes) -> None:
+        if attributes.name == "shoot":
+            await reprice(leader, builders.MACHINES)
+        await asyncio.wait_for(both.wait(), 60)
+
+    leader.shoots = replace(leader.shoots, validate=validate)
+    await sweep(leader)
+
+    assert counted("quotaapi_shoots_repriced_total") == 1
+
+
 async def test_equal_prices_write_nothing(leader: LeaderReplica, counted) -> None:
     await leader.one.put(builders.a_shoot())
     await reprice(leader, {**builders.MACHINES, "new": {"cpu": "1", "memory": "1Gi"}})

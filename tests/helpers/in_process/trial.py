@@ -1,0 +1,157 @@
+"""A project's Shoots, with real admission and with all the controllers that decide when they are deleted.
+
+Times are in days since the start. The quotas are `total` (scope `secret`) and `each` (scope `project`), and the
+binding initially names only `each`.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from datetime import timedelta
+from unittest.mock import AsyncMock
+
+import pytest
+
+from admission.chain import Chain
+from admission.plugins.gardener.expiration_annotation import ExpirationAnnotation
+from admission.shoots.lifetimes import expiration_of
+from apis.garden.storage_keys import resource_prefix
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.quotas.quotadecision import status_of
+from apis.meta.encoding.codec import Decoded
+from apis.meta.patch.strategic_merge import merge_object
+from apis.meta.types.times import format_rfc3339
+from apis.meta.values import Object
+from quotaapi.apiserver.registry.request_options import WriteOptions
+from quotaapi.apiserver.registry.store import Store
+from quotaapi.controllers.quotas.budget_refresh import budget_refresh
+from quotaapi.controllers.quotas.namespace_selection import namespace_selection
+from quotaapi.controllers.quotas.protection import protection
+from quotaapi.controllers.shoots.budget_deadlines import budget_deadlines
+from quotaapi.controllers.shoots.expiration import shoot_expiration
+from quotaapi.controllers.shoots.lifetime_relaxation import lifetime_relaxation
+from quotaapi.controllers.shoots.lifetime_shortening import lifetime_shortening
+from quotaapi.quotaserver.lookups import NewestRecords
+from tests.helpers.fakes.clock import Clock
+from tests.helpers.in_process.registry_rig import USER
+from tests.helpers.in_process.world import START, World, a_world
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+
+PROJECT = "garden-dev"
+GRACE_DAYS = 1
+
+_DAY = timedelta(days=1)
+_SETTLE_SECONDS = 12
+"""Enough for two rounds of the controllers that poll."""
+
+
+class Trial:
+    """Makes edits as a sponsor. The controllers catch up in `wait` and `dates`."""
+
+    def __init__(self, world: World, timers: Clock) -> None:
+        self.world = world
+        self._timers = timers
+        self._context = world.leader()
+        self._leader: list[asyncio.Task[None]] = []
+        newest = NewestRecords(self._context.reader, self._context.transactor)
+        plugin = ExpirationAnnotation(newest, AsyncMock(may=AsyncMock(return_value=True)), lambda: world.now)
+        stores = self._context.stores
+        self._stores = {**stores, "shoots": Store(replace(stores["shoots"].options, mutate=Chain([plugin]).mutate))}
+
+    async def lead(self, *, only_deletes: bool = False) -> None:
+        """Starts a new leader. With `only_deletes`, the controllers that maintain the dates never get their turn."""
+        await self.stop_leader()
+        context = self._context
+        registry = self.world.registry
+        controllers = [shoot_expiration(context, None)]
+        if not only_deletes:
+            controllers += (
+                namespace_selection(context, registry.resolver, registry.namespaces),
+                protection(context),
+                budget_refresh(context),
+                budget_deadlines(context, GRACE_DAYS * _DAY),
+                lifetime_shortening(context, GRACE_DAYS * _DAY),
+                lifetime_relaxation(context),
+            )
+        self._leader = [asyncio.ensure_future(controller.run(context)) for controller in controllers]
+        await self._settle()
+
+    async def stop_leader(self) -> None:
+        for task in self._leader:
+            assert task.cancel(), task.exception()
+        await asyncio.gather(*self._leader, return_exceptions=True)
+        self._leader = []
+
+    async def wait(self, days: int) -> None:
+        await self._settle()
+        self.world.wait(days=days)
+        await self._settle()
+
+    async def dates(self) -> dict[str, float | None]:
+        """Returns the expiration of each Shoot that still exists."""
+        await self._settle()
+        page = await self.world.registry.backend.range(resource_prefix("shoots"))
+        shoots = (record.object() for record in page.records)
+        times = {shoot["metadata"]["name"]: expiration_of(shoot) for shoot in shoots}
+        return {name: None if time is None else (time - START) / _DAY for name, time in times.items()}
+
+    async def create(self, name: str = "shoot", date: int | None = None) -> None:
+        shoot = a_shoot(name)
+        if date is not None:
+            shoot["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(START + date * _DAY)}
+        await self._stores["shoots"].create(USER, PROJECT, Decoded(shoot), WriteOptions())
+
+    async def set_date(self, date: int | None, name: str = "shoot") -> None:
+        text = None if date is None else format_rfc3339(START + date * _DAY)
+        await self._patch("shoots", PROJECT, name, {"metadata": {"annotations": {EXPIRATION: text}}})
+
+    async def set_lifetime(self, days: int | None, quota: str = "each") -> None:
+        await self.edit_quota(quota, clusterLifetimeDays=days)
+
+    async def edit_quota(self, name: str, **spec: object) -> None:
+        await self._patch("quotas", "garden-trial", name, {"spec": spec})
+
+    async def bind(self, *quotas: str) -> None:
+        await self._patch("crosssecretbindings", PROJECT, "binding", {"quotas": a_binding(quotas=quotas).get("quotas")})
+
+    async def grant(self, days: int, name: str = "request") -> None:
+        await self.approve(a_request(name=name, quota="each", days=days))
+
+    async def approve(self, request: Object) -> None:
+        def granted(stored: Object) -> Object:
+            return stored | {"status": status_of({"decision": "Grant"}, stored, by="sue", now=self.world.now)}
+
+        await self.world.have(request)
+        name = request["metadata"]["name"]
+        await self._stores["quotarequests"].patch(USER, PROJECT, name, granted, WriteOptions(), subresource="approval")
+
+    async def revoke(self, name: str = "request") -> None:
+        await self.world.delete("quotarequests", PROJECT, name)
+
+    async def _patch(self, plural: str, namespace: str, name: str, patch: Object) -> None:
+        store = self._stores[plural]
+        await store.patch(USER, namespace, name, lambda stored: merge_object(stored, patch, None), WriteOptions())
+
+    async def _settle(self) -> None:
+        for _ in range(_SETTLE_SECONDS):
+            await self._timers.advance(1)
+
+
+@asynccontextmanager
+async def a_trial() -> AsyncIterator[Trial]:
+    """Yields a project with the label `team=dev`, a lifetime of 14 days and a leader, but without Shoots."""
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        timers = Clock.of_event_loop(monkeypatch)
+        async with a_world() as world:
+            await world.create_namespace(PROJECT, "", team="dev")
+            each = a_quota(name="each", scope="project", days=14, metrics={"cpu": "1000"})
+            await world.have(
+                a_profile(), a_quota(name="total", metrics={"cpu": "1000"}), each, a_binding(quotas=["each"])
+            )
+            trial = Trial(world, timers)
+            try:
+                await trial.lead()
+                yield trial
+            finally:
+                await trial.stop_leader()
