@@ -45,6 +45,7 @@ from admission.quota.write_rules.metric_bounds import too_many_metrics
 from admission.quota.write_rules.protection import MAX_NAMED_USERS, describe_users, ends_protection
 from apis.garden.storage_keys import pending_lifetime_key, split_object_key
 from apis.garden.v1beta1.gardener.secretbindings import allows_missing, missing_reference, missing_warning
+from apis.garden.v1beta1.quotas.quota_warnings import longer_lifetime_effect, shorter_lifetime_effect
 from apis.meta import field_errors
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.storage.transaction import Snapshot
@@ -62,6 +63,16 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
             f"quotas: spec.machineTypes of {names} contradict each other: no machine type is in "
             "all of them, so every Shoot that uses this binding will be refused"
         )
+
+
+def _lifetime_warnings(added: Sequence[QuotaView], removed: Sequence[QuotaView]) -> Iterator[str]:
+    """Yields warnings about the expiration of a binding's Shoots, if it gains or loses a quota with a lifetime."""
+    gained = min((quota.lifetime.days for quota in added if quota.lifetime), default=None)
+    lost = min((quota.lifetime.days for quota in removed if quota.lifetime), default=None)
+    if lost is not None and (gained is None or gained > lost):
+        yield f"quotas: {longer_lifetime_effect(is_removed=gained is None)}"
+    if gained is not None:
+        yield f"quotas: {shorter_lifetime_effect(gained)}"
 
 
 def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
@@ -144,6 +155,8 @@ class BindingChange(ObjectChange):
             raise refusal(self._attributes, refused, crowded)
         new_warnings = (entered.warn(ledger.used, entered.tolerate(ledger.used)) for entered in entering)
         self.warnings = [*self.warnings, *filter(None, new_warnings)]
+        if ledger.used.get("shoots"):
+            self.warnings = [*self.warnings, *_lifetime_warnings(added, removed)]
         if not enter:
             return
         for key in self._added:

@@ -22,6 +22,7 @@ from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
 from apis.garden.storage_keys import object_key, retired_spending_key, split_object_key
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.quota_warnings import longer_lifetime_effect
 from apis.garden.v1beta1.quotas.quotarequest import unlimited_errors
 from apis.meta import field_errors
 from apis.meta.encoding import codec
@@ -59,7 +60,7 @@ class RequestChange(ObjectChange):
         balances.read(self.key)
         if self._before != self._after:
             quota = self._find_quota(balances)
-            self.warnings = tuple(self._recurring(quota, balances.dependencies.clock()))
+            self.warnings = (*self._recurring(quota, balances.dependencies.clock()), *self._more_days())
             if enter:
                 self._enter(balances, quota)
         if enter:
@@ -120,6 +121,13 @@ class RequestChange(ObjectChange):
                 f"the budget is raised in every {noun} until {until or 'the grant is revoked'}; "
                 f"to raise it for this {noun} only, grant it until {format_rfc3339(renewal)}"
             )
+
+    def _more_days(self) -> Iterator[str]:
+        """Yields a warning if the grant lengthens the lifetime of the namespace's Shoots."""
+        before, after = (grant["days"] if grant else 0 for grant in (self._before, self._after))
+        if after > before:
+            effect = longer_lifetime_effect(is_removed=False)
+            yield f"{effect}. The dates won't move back when the grant ends or is revoked"
 
     def _ledger(self, balances: Balances, quota: QuotaView) -> SpendingLedger:
         if quota.scope.has_total:

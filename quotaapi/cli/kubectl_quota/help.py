@@ -90,7 +90,7 @@ EXAMPLES: Final = {
     "expiring": {"-A --days 30": "List everything that expires within 30 days"},
     "extend": {
         "build-4711 --days 2": "Keep a claim for two more days",
-        "demo": "Keep a trial cluster for as long as its quotas allow",
+        "demo": "Keep a trial cluster for as long as its quotas allow, including future grants",
     },
     "version": {"--client": "Print only the plugin's version"},
     "options": {"top --context production --request-timeout 30s": "Use another context, and wait longer for responses"},

@@ -9,7 +9,7 @@ are three forms:
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import cast
 
@@ -25,6 +25,7 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.names import full_name, namespace_and_name
+from quotaapi.console.web import confirming
 from quotaapi.console.web.models.form_fields import name_in, name_suffix
 from quotaapi.console.web.readers import listings, pickers
 from quotaapi.console.web.visit import Screen, Visit, fingerprint
@@ -148,7 +149,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
     ]
     changes = [(binding, added) for binding in existing if (added := lacking(binding))]
     if changes and visit.form.get("confirm") != _confirmation(visit):
-        return [text for binding, added in changes for text in _effects(binding, added)]
+        return [text for binding, added in changes for text in await _effects(visit, binding, added)]
     for binding, added in changes:
         await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, added)])
     if not existing:
@@ -167,13 +168,12 @@ def _confirmation(visit: Visit) -> str:
     return fingerprint([visit.form.get(name) for name in ("bindToNamespace", "secretRef.name", "total")])
 
 
-def _effects(binding: Object, quotas: Sequence[RawQuota]) -> Iterator[str]:
+async def _effects(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> list[str]:
+    """Describes the effects of adding `quotas` to a binding, including the server's warnings from a dry run."""
     name = full_name(binding)
     added = " and ".join(full_name(quota) for quota in quotas)
-    yield f"The binding {name} uses this account. Its clusters and claims will count against {added}."
-    lifetimes = (quota["spec"].get("clusterLifetimeDays") for quota in quotas)
-    if days := min(filter(None, lifetimes), default=None):
-        yield f"These clusters will be deleted once they are {days} days old."
+    warnings = await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, quotas)], dry_run=True)
+    return [f"The binding {name} uses this account. Its clusters and claims will count against {added}.", *warnings]
 
 
 async def end_access(visit: Visit) -> Screen:
@@ -230,24 +230,29 @@ async def unbind(visit: Visit) -> Screen:
     await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
     rest = [other for other in quotas_of(binding) if other != quota]
     confirmation = fingerprint([str(other) for other in rest])
-    if visit.form.get("confirm") == confirmation:
-        with visit.attempt():
+    warnings: list[str] = []
+    with visit.attempt():
+        if visit.form.get("confirm") == confirmation:
             await _set_quotas(visit, binding, rest)
             raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=unbound")
+        warnings = await _set_quotas(visit, binding, rest, dry_run=True)
     return Screen(
         "unbind",
         binding=binding,
         rest=rest,
+        warnings=warnings,
         users=await listings.users_of_bindings(visit, namespace, {name}),
         confirmation=confirmation,
     )
 
 
-async def _set_quotas(visit: Visit, binding: Object, quotas: Iterable[QuotaRef]) -> None:
+async def _set_quotas(visit: Visit, binding: Object, quotas: Iterable[QuotaRef], *, dry_run: bool = False) -> list[str]:
+    """Replaces a binding's quotas, and returns the server's warnings."""
     metadata = binding["metadata"]
     patch = {
         "metadata": {"resourceVersion": metadata["resourceVersion"]},
         "quotas": [{"namespace": namespace, "name": name} for namespace, name in quotas],
     }
     path = path_of(BINDING_PLURALS[binding["kind"]], metadata["namespace"], metadata["name"])
-    await visit.call("PATCH", path, patch, content_type=MERGE_PATCH)
+    query = confirming.DRY_RUN if dry_run else {}
+    return confirming.warnings(await visit.call("PATCH", path, patch, content_type=MERGE_PATCH, query=query))

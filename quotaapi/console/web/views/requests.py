@@ -174,7 +174,9 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, vers
             action = "replaces" if decision["decision"] == GRANT else "takes back"
             effects += [
                 f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
-                "Existing workloads keep running, but new ones must fit the lower limit.",
+                "If the remaining budget is already spent, the quota's whenSpent setting can stop existing workloads."
+                if budget_metrics(_offered(request))
+                else "Existing workloads keep running, but new ones must fit the lower limit.",
             ]
         if effects:
             return effects

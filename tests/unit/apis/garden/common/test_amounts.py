@@ -151,8 +151,9 @@ def test_a_quota_without_metrics_causes_a_warning(more: dict[str, Any]) -> None:
     assert mentions(warning, "spec.metrics", "empty")
     for other_limit in ("clusterLifetimeDays", "machineTypes"):
         assert mentions(warning, other_limit) == (other_limit in more)
-    assert warnings(new, quota(cpu="1")) == warnings(new)
-    assert warnings(new, quota()) == []
+    limited = new | {"spec": new["spec"] | {"metrics": {"cpu": "1"}}}
+    assert warnings(new, limited) == warnings(new)
+    assert warnings(new, new) == []
 
 
 def test_removing_a_metric_causes_a_warning_under_either_of_its_names() -> None:

@@ -1,0 +1,134 @@
+"""An edit that changes when Shoots are deleted says so: in its response, in a dry run, and in the web UI."""
+
+from uuid import uuid4
+
+import pytest
+
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
+from apis.meta.values import Object
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot
+from tests.helpers.ui.installation import ADMIN, Installation
+from tests.helpers.ui.notices import EFFECT, WARNING
+from tests.helpers.ui.reader import Reader
+
+pytestmark = pytest.mark.integration
+
+SHORTER = ("existing Shoots", "deleted", "7 days", "extended")
+LATER = ("existing Shoots", "later", "chose")
+NEVER = ("existing Shoots", "never", "chose")
+
+
+@pytest.fixture
+def project(site: Installation) -> str:
+    """A namespace with a Shoot under the quota `trial`, and with some other quotas."""
+    name = f"project-{uuid4().hex[:8]}"
+    site.have(
+        a_quota(name="trial", namespace=name, scope="project", days=14),
+        a_quota(name="short", namespace=name, days=7),
+        a_quota(name="long", namespace=name, days=30),
+        a_quota(name="plain", namespace=name),
+        a_binding(namespace=name, quotas=["trial"], quota_namespace=name),
+        a_shoot(namespace=name),
+    )
+    return name
+
+
+def warnings(site: Installation, method: str, path: str, body: Object) -> str:
+    """Makes a request, and returns its warnings, which a dry run must also get."""
+    dry_run, real = (site.api(method, f"namespaces/{path}{query}", body) for query in ("?dryRun=All", ""))
+    assert real.ok, real.text
+    assert dry_run.headers.get("Warning") == real.headers.get("Warning")
+    return real.headers.get("Warning", "")
+
+
+def have_request(site: Installation, project: str, **terms) -> None:
+    request = a_request(namespace=project, quota="trial", **terms)
+    request["spec"]["quotaRef"]["namespace"] = project
+    site.have(request)
+
+
+@pytest.mark.parametrize(
+    ("quota", "days", "facts"),
+    [("trial", 7, SHORTER), ("plain", 7, SHORTER), ("trial", 30, LATER), ("trial", None, NEVER)],
+)
+def test_changing_a_lifetime(site, project: str, quota: str, days: int | None, facts: tuple[str, ...]) -> None:
+    page = Reader(site.url, ADMIN, f"/quotas/{project}/{quota}/edit")
+    page.fill({"Lifetime in days": str(days or "")})
+    page.press("Save")
+    page.shows(EFFECT, *facts)
+
+    edit = ("PATCH", f"{project}/quotas/{quota}", {"spec": {"clusterLifetimeDays": days}})
+    assert mentions(warnings(site, *edit), *facts)
+    assert warnings(site, *edit) == ""
+
+
+@pytest.mark.parametrize(
+    ("quotas", "expected"),
+    [
+        (["trial", "short"], [SHORTER]),
+        (["short"], [SHORTER]),
+        (["long"], [LATER]),
+        (["plain"], [NEVER]),
+        (["trial", "plain"], []),
+    ],
+)
+def test_changing_the_quotas_of_a_binding(site, project: str, quotas: list[str], expected: list[object]) -> None:
+    site.have(a_binding(name="unused", namespace=project, quotas=["trial"], quota_namespace=project))
+    patch = {"quotas": [{"namespace": project, "name": name} for name in quotas]}
+
+    text = warnings(site, "PATCH", f"{project}/crosssecretbindings/binding", patch)
+
+    assert [facts for facts in (SHORTER, LATER, NEVER) if mentions(text, *facts)] == expected
+    assert "existing Shoots" not in warnings(site, "PATCH", f"{project}/crosssecretbindings/unused", patch)
+
+
+def test_the_pages_that_bind_and_unbind_warn_before_they_change_anything(site, project: str) -> None:
+    path = f"namespaces/{project}/crosssecretbindings/binding"
+    before = site.api("GET", path).json()
+    query = f"bindToNamespace={project}&kind=CrossSecretBinding&binding=binding"
+
+    Reader(site.url, ADMIN, f"/quotas/{project}/trial/unbind?{query}").shows(WARNING, *NEVER)
+    page = Reader(site.url, ADMIN, f"/quotas/{project}/short/bind")
+    page.submit({"bindToNamespace": project, "secretRef.name": "account"})
+    page.shows(EFFECT, *SHORTER)
+
+    assert site.api("GET", path).json() == before
+
+
+def test_granting_days(site, project: str) -> None:
+    have_request(site, project, days=30)
+    approval = f"{project}/quotarequests/request/approval"
+
+    Reader(site.url, ADMIN, f"/requests/{project}/request").shows(WARNING, *LATER, "revoked")
+    assert mentions(warnings(site, "PUT", approval, {"decision": "Grant"}), *LATER, "revoked")
+    assert warnings(site, "PUT", approval, {"decision": "Deny"}) == ""
+
+
+def test_revoking_a_budget_does_not_promise_that_workloads_keep_running(site, project: str) -> None:
+    budget = {"metrics": {"cpu": "1000"}, "whenSpent": "Expire"}
+    site.api("PATCH", f"namespaces/{project}/quotas/trial", {"spec": {"budget": budget}}).raise_for_status()
+    have_request(site, project, budget={"cpu": "1000"})
+    site.api("PUT", f"namespaces/{project}/quotarequests/request/approval", {"decision": "Grant"}).raise_for_status()
+    page = Reader(site.url, ADMIN, f"/requests/{project}/request")
+
+    page.press("Take back")
+
+    page.shows(EFFECT, "whenSpent", "stop")
+
+
+@pytest.mark.parametrize("annotation", [EXPIRATION, CREATION_TIME])
+def test_creating_a_shoot_that_has_expired(site, project: str, annotation: str) -> None:
+    shoot = a_shoot("old", namespace=project)
+    shoot["metadata"]["annotations"] = {annotation: "2020-01-01T00:00:00Z"}
+
+    assert mentions(warnings(site, "POST", f"{project}/shoots", shoot), EXPIRATION, "deleted")
+    assert warnings(site, "POST", f"{project}/shoots", a_shoot("new", namespace=project)) == ""
+
+
+def test_extend_says_that_a_grant_moves_the_date(site, project: str, capsys) -> None:
+    member = site.user(f"edit@{project}")
+
+    Reader(site.url, member, f"/clusters/{project}/shoot/extend").shows(WARNING, "granted", "automatically")
+    assert site.plugin(member, "extend", "shoot", home=project) == 1
+    assert mentions(capsys.readouterr().err, "grant", "automatically")
