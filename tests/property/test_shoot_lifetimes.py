@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Any
 
-from hypothesis import example, given
+from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
 from tests.helpers.in_process.trial import GRACE_DAYS, Trial, a_trial
@@ -130,6 +130,7 @@ STEPS = st.one_of(
 )
 
 
+@settings(phases=[Phase.explicit, Phase.reuse, Phase.generate])  # Shrinking would take minutes.
 @given(st.lists(STEPS, min_size=15, max_size=40))
 @example([("leader", False), ("grant", 7), ("wait", 15)])
 @example([("create", 28), ("lifetime", "each", 7), ("lifetime", "each", None)])
