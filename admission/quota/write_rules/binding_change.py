@@ -65,14 +65,15 @@ def no_machine_type_in_common(quotas: Sequence[QuotaView]) -> Iterator[str]:
         )
 
 
-def _lifetime_warnings(added: Sequence[QuotaView], removed: Sequence[QuotaView]) -> Iterator[str]:
+def _lifetime_warnings(entering: Sequence[QuotaAccount], leaving: Sequence[QuotaAccount]) -> Iterator[str]:
     """Yields warnings about the expiration of a binding's Shoots, if it gains or loses a quota with a lifetime."""
-    gained = min((quota.lifetime.days for quota in added if quota.lifetime), default=None)
-    lost = min((quota.lifetime.days for quota in removed if quota.lifetime), default=None)
+    gained = min((account.lifetime.days for account in entering if account.lifetime), default=None)
+    lost = min((account.lifetime.days for account in leaving if account.lifetime), default=None)
     if lost is not None and (gained is None or gained > lost):
         yield f"quotas: {longer_lifetime_effect(is_removed=gained is None)}"
-    if gained is not None:
-        yield f"quotas: {shorter_lifetime_effect(gained)}"
+    for account in entering:
+        if lifetime := account.quota.lifetime:
+            yield f"quotas: {shorter_lifetime_effect(lifetime.days)}"
 
 
 def _charged_quotas(balances: Balances, keys: Sequence[str]) -> list[QuotaView]:
@@ -156,7 +157,7 @@ class BindingChange(ObjectChange):
         new_warnings = (entered.warn(ledger.used, entered.tolerate(ledger.used)) for entered in entering)
         self.warnings = [*self.warnings, *filter(None, new_warnings)]
         if ledger.used.get("shoots"):
-            self.warnings = [*self.warnings, *_lifetime_warnings(added, removed)]
+            self.warnings = [*self.warnings, *_lifetime_warnings(entering, leaving)]
         if not enter:
             return
         for key in self._added:

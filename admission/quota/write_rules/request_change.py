@@ -16,7 +16,7 @@ from admission.quota.dependencies import NO_KEYS, RequiredKeys
 from admission.quota.ledgers.balances import Balances
 from admission.quota.ledgers.spending_ledgers import SpendingLedger
 from admission.quota.model.charge_targets import references_of, usage_key
-from admission.quota.model.grants import MAX_CHILD_GRANT_BYTES, MAX_GRANTS, grant_of
+from admission.quota.model.grants import MAX_CHILD_GRANT_BYTES, MAX_GRANTS, grant_of, granted_days
 from admission.quota.model.views import QuotaView
 from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
@@ -60,7 +60,7 @@ class RequestChange(ObjectChange):
         balances.read(self.key)
         if self._before != self._after:
             quota = self._find_quota(balances)
-            self.warnings = (*self._recurring(quota, balances.dependencies.clock()), *self._more_days())
+            self.warnings = (*self._recurring(quota, balances.dependencies.clock()), *self._more_days(quota, balances))
             if enter:
                 self._enter(balances, quota)
         if enter:
@@ -122,12 +122,15 @@ class RequestChange(ObjectChange):
                 f"to raise it for this {noun} only, grant it until {format_rfc3339(renewal)}"
             )
 
-    def _more_days(self) -> Iterator[str]:
+    def _more_days(self, quota: QuotaView, balances: Balances) -> Iterator[str]:
         """Yields a warning if the grant lengthens the lifetime of the namespace's Shoots."""
         before, after = (grant["days"] if grant else 0 for grant in (self._before, self._after))
-        if after > before:
-            effect = longer_lifetime_effect(is_removed=False)
-            yield f"{effect}. The dates won't move back when the grant ends or is revoked"
+        if after > before and quota.lifetime is not None:
+            days = quota.lifetime.days + granted_days(self._ledger(balances, quota).grants) + after - before
+            yield (
+                f"the lifetime becomes {days} days from creation, so {longer_lifetime_effect(is_removed=False)}. "
+                "The dates won't move back when the grant ends or is revoked"
+            )
 
     def _ledger(self, balances: Balances, quota: QuotaView) -> SpendingLedger:
         if quota.scope.has_total:

@@ -17,7 +17,7 @@ from typing import Final
 from admission.quota.model.near_limit import reached_budgets
 from admission.shoots.budget_expiration import annotations_of, deadlines_of, expires_by_budget
 from apis.garden.v1beta1.common.fields import NEAR_LIMIT
-from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, EXPIRATION
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED, PENDING
@@ -109,13 +109,16 @@ def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
 
     The expiration must be in the future.
     """
-    expires = parse_rfc3339(shoot["metadata"]["annotations"][EXPIRATION])
+    annotations = shoot["metadata"]["annotations"]
+    expires = parse_rfc3339(annotations[EXPIRATION])
     hours = _due_notice(expires, now)
     if not hours or is_terminating(shoot):
         return None
     happened = expires - timedelta(hours=hours)
     span = "1 hour" if hours == 1 else f"{hours} hours"
     unless = f"the annotation {EXPIRATION} is set to a later time"
+    if annotations.get(CHOSEN_EXPIRATION) != annotations[EXPIRATION]:
+        unless = "its lifetime is raised, more days are granted, or the quota's owner extends it"
     if budget := _spent_budget(shoot):
         unless = f"{budget}, which is spent, renews or is raised by then"
     return ClusterEvent(
@@ -130,7 +133,7 @@ def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
 
 def expired_event(shoot: Object, expires: datetime, now: datetime) -> ClusterEvent:
     """Returns the event that reports the deletion of an expired shoot."""
-    why = f"its lifetime ended at {format_rfc3339(expires)}"
+    why = f"it expired at {format_rfc3339(expires)}"
     if budget := _spent_budget(shoot):
         why = f"{budget} is spent"
     return ClusterEvent(

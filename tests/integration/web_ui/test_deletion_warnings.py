@@ -101,8 +101,19 @@ def test_granting_days(site, project: str) -> None:
     approval = f"{project}/quotarequests/request/approval"
 
     Reader(site.url, ADMIN, f"/requests/{project}/request").shows(WARNING, *LATER, "revoked")
-    assert mentions(warnings(site, "PUT", approval, {"decision": "Grant"}), *LATER, "revoked")
+    assert mentions(warnings(site, "PUT", approval, {"decision": "Grant"}), *LATER, "44 days", "revoked")
     assert warnings(site, "PUT", approval, {"decision": "Deny"}) == ""
+
+
+def test_leaving_granted_days_behind_promises_no_later_date(site, project: str) -> None:
+    have_request(site, project, days=60)
+    site.api("PUT", f"namespaces/{project}/quotarequests/request/approval", {"decision": "Grant"}).raise_for_status()
+    patch = {"quotas": [{"namespace": project, "name": "long"}]}
+
+    text = warnings(site, "PATCH", f"{project}/crosssecretbindings/binding", patch)
+
+    assert mentions(text, "deleted", "30 days")
+    assert not mentions(text, "later")
 
 
 def test_revoking_a_budget_does_not_promise_that_workloads_keep_running(site, project: str) -> None:
@@ -115,6 +126,8 @@ def test_revoking_a_budget_does_not_promise_that_workloads_keep_running(site, pr
     page.press("Take back")
 
     page.shows(EFFECT, "whenSpent", "stop")
+    page.press("Withdraw")
+    page.shows(WARNING, "whenSpent", "stop")
 
 
 @pytest.mark.parametrize("annotation", [EXPIRATION, CREATION_TIME])
@@ -124,6 +137,12 @@ def test_creating_a_shoot_that_has_expired(site, project: str, annotation: str) 
 
     assert mentions(warnings(site, "POST", f"{project}/shoots", shoot), EXPIRATION, "deleted")
     assert warnings(site, "POST", f"{project}/shoots", a_shoot("new", namespace=project)) == ""
+
+
+def test_setting_a_date_that_has_passed(site, project: str) -> None:
+    patch = {"metadata": {"annotations": {EXPIRATION: "2020-01-01T00:00:00Z"}}}
+
+    assert mentions(warnings(site, "PATCH", f"{project}/shoots/shoot", patch), EXPIRATION, "deleted")
 
 
 def test_extend_says_that_a_grant_moves_the_date(site, project: str, capsys) -> None:

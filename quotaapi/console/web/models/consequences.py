@@ -49,7 +49,7 @@ def _for_clusters(old: RawQuotaSpec, new: RawQuotaSpec, usages: Sequence[RawAppl
     before = old.get("clusterLifetimeDays")
     if days and (before is None or days < before):
         where = ", ".join(map(own_namespace, usages)) if usages else "all bound namespaces"
-        yield f"The lifetime of {days} days also applies to the existing clusters in {where}."
+        yield f"Existing clusters will be deleted once they are {days} days old, in {where}."
     types = new.get("machineTypes")
     allowed = old.get("machineTypes")
     if types is not None and (allowed is None or set(allowed) - set(types)):

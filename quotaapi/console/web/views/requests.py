@@ -14,7 +14,7 @@ from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.client.calls import ConsoleError, new_object, path_of
 from quotaapi.console.model.grant_effects import companions, increases, more_text
 from quotaapi.console.model.headroom import headroom_by_binding, quota_to_request
@@ -174,14 +174,19 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, vers
             action = "replaces" if decision["decision"] == GRANT else "takes back"
             effects += [
                 f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
-                "If the remaining budget is already spent, the quota's whenSpent setting can stop existing workloads."
-                if budget_metrics(_offered(request))
-                else "Existing workloads keep running, but new ones must fit the lower limit.",
+                _without_grant(request),
             ]
         if effects:
             return effects
     await visit.call("PUT", path, decision)
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
+
+
+def _without_grant(request: ReadOnlyObject) -> str:
+    """Returns a sentence about what happens to workloads when a request's grant ends."""
+    if budget_metrics(request, "status", "granted"):
+        return "If the budget is spent without this grant, the quota's whenSpent setting can stop existing workloads."
+    return "Existing workloads keep running, but new ones must fit the lower limit."
 
 
 async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[str]:
@@ -264,4 +269,4 @@ async def withdraw(visit: Visit) -> Screen:
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
             await visit.call("DELETE", path_of("quotarequests", *here), options)
             raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
-    return Screen("withdraw", request=request)
+    return Screen("withdraw", request=request, effect=_without_grant(request))

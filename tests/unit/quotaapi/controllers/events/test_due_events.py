@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, EXPIRATION
 from apis.garden.v1beta1.quotas.quotadecision import status_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
@@ -144,3 +144,17 @@ def test_each_state_of_a_budget_has_an_event_although_the_reason_and_hour_are_th
 
     assert len(set(names)) == 3
     assert names[2] == names[3]
+
+
+@pytest.mark.parametrize("is_chosen", [False, True])
+def test_a_notice_only_suggests_a_grant_if_that_would_move_the_date(is_chosen: bool) -> None:
+    shoot = expiring(timedelta(hours=1))
+    annotations = shoot["metadata"]["annotations"]
+    if is_chosen:
+        annotations[CHOSEN_EXPIRATION] = annotations[EXPIRATION]
+
+    event = expiration_notice(shoot, NOW)
+
+    assert event is not None
+    assert (EXPIRATION in event.message) == is_chosen
+    assert ("granted" in event.message) != is_chosen
