@@ -58,6 +58,7 @@
         volumeTypes:
         - {name: disk, class: standard, pricePerGiHour: "0.0001"}
         - {name: fast-disk, class: premium, pricePerGiHour: "0.0002"}
+        - {name: slow-disk, class: basic, pricePerGiHour: "0.00005"}
 - kind: Quota
   metadata: {namespace: garden-trial, name: trial-total}
   spec:
