@@ -22,15 +22,16 @@ from admission.quota.write_rules.change import ObjectChange
 from admission.quota.write_rules.protection import GRANTS
 from apis.garden.storage_keys import object_key, retired_spending_key, split_object_key
 from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.quota_warnings import longer_lifetime_effect
 from apis.garden.v1beta1.quotas.quotarequest import unlimited_errors
 from apis.meta import field_errors
 from apis.meta.encoding import codec
 from apis.meta.storage.record import InconsistentRecord
 from apis.meta.storage.transaction import Snapshot
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
 QUOTA_REF = "spec.quotaRef"
@@ -60,7 +61,11 @@ class RequestChange(ObjectChange):
         balances.read(self.key)
         if self._before != self._after:
             quota = self._find_quota(balances)
-            self.warnings = (*self._recurring(quota, balances.dependencies.clock()), *self._more_days(quota, balances))
+            self.warnings = (
+                *self._recurring(quota, balances.dependencies.clock()),
+                *self._more_days(quota, balances),
+                *self._less_budget(quota),
+            )
             if enter:
                 self._enter(balances, quota)
         if enter:
@@ -131,6 +136,16 @@ class RequestChange(ObjectChange):
                 f"the lifetime becomes {days} days from creation, so {longer_lifetime_effect(is_removed=False)}. "
                 "The dates won't move back when the grant ends or is revoked"
             )
+
+    def _less_budget(self, quota: QuotaView) -> Iterator[str]:
+        """Yields a warning if the change takes back budget from a quota that stops workloads once it is spent."""
+        if quota.budget is None or quota.budget.when_spent is WhenSpent.DENY:
+            return
+        before, after = (dict_at(grant, "budget") for grant in (self._before, self._after))
+        if any(nanos_of(after.get(metric, "0")) < nanos_of(amount) for metric, amount in before.items()):
+            evicts = quota.budget.when_spent is WhenSpent.EVICT
+            effect = "running pods may be evicted" if evicts else "Shoots will be deleted after the grace period"
+            yield f"this lowers the budget of quota {quota.ref}. If the lower budget is already spent, {effect}"
 
     def _ledger(self, balances: Balances, quota: QuotaView) -> SpendingLedger:
         if quota.scope.has_total:

@@ -116,18 +116,25 @@ def test_leaving_granted_days_behind_promises_no_later_date(site, project: str) 
     assert not mentions(text, "later")
 
 
-def test_revoking_a_budget_does_not_promise_that_workloads_keep_running(site, project: str) -> None:
-    budget = {"metrics": {"cpu": "1000"}, "whenSpent": "Expire"}
+@pytest.mark.parametrize("when_spent", ["Expire", "Deny"])
+def test_taking_back_a_budget_only_warns_of_deletions_under_expire(site, project: str, when_spent: str) -> None:
+    budget = {"metrics": {"cpu": "1000"}, "whenSpent": when_spent}
     site.api("PATCH", f"namespaces/{project}/quotas/trial", {"spec": {"budget": budget}}).raise_for_status()
     have_request(site, project, budget={"cpu": "1000"})
-    site.api("PUT", f"namespaces/{project}/quotarequests/request/approval", {"decision": "Grant"}).raise_for_status()
-    page = Reader(site.url, ADMIN, f"/requests/{project}/request")
+    approval = f"{project}/quotarequests/request/approval"
+    assert "deleted" not in warnings(site, "PUT", approval, {"decision": "Grant"})
 
-    page.press("Take back")
+    texts = []
+    for user, button in ((ADMIN, "Take back"), (site.user(f"edit@{project}"), "Withdraw")):
+        page = Reader(site.url, user, f"/requests/{project}/request")
+        page.press(button)
+        texts.append(page.text())
+    texts.append(warnings(site, "PUT", approval, {"decision": "Grant", "budget": {"metrics": {"cpu": "1"}}}))
+    texts.append(warnings(site, "PUT", approval, {"decision": "Deny"}))
 
-    page.shows(EFFECT, "whenSpent", "stop")
-    page.press("Withdraw")
-    page.shows(WARNING, "whenSpent", "stop")
+    for text in texts:
+        assert mentions(text, "Shoots", "deleted") == (when_spent == "Expire"), text
+        assert "keep running" not in text
 
 
 @pytest.mark.parametrize("annotation", [EXPIRATION, CREATION_TIME])

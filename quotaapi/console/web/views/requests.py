@@ -14,7 +14,7 @@ from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import dict_at
-from apis.meta.values import Object, ReadOnlyObject
+from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, new_object, path_of
 from quotaapi.console.model.grant_effects import companions, increases, more_text
 from quotaapi.console.model.headroom import headroom_by_binding, quota_to_request
@@ -174,19 +174,12 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, vers
             action = "replaces" if decision["decision"] == GRANT else "takes back"
             effects += [
                 f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
-                _without_grant(request),
+                "New workloads must fit the lower limit.",
             ]
         if effects:
             return effects
     await visit.call("PUT", path, decision)
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
-
-
-def _without_grant(request: ReadOnlyObject) -> str:
-    """Returns a sentence about what happens to workloads when a request's grant ends."""
-    if budget_metrics(request, "status", "granted"):
-        return "If the budget is spent without this grant, the quota's whenSpent setting can stop existing workloads."
-    return "Existing workloads keep running, but new ones must fit the lower limit."
 
 
 async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[str]:
@@ -264,9 +257,13 @@ async def withdraw(visit: Visit) -> Screen:
     here = visit.namespace, visit.name
     await visit.require("delete", "quotarequests", *here)
     request = await visit.named("quotarequests")
-    if visit.posted:
-        with visit.attempt():
+    path = path_of("quotarequests", *here)
+    warnings: list[str] = []
+    with visit.attempt():
+        if visit.posted:
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
-            await visit.call("DELETE", path_of("quotarequests", *here), options)
+            await visit.call("DELETE", path, options)
             raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
-    return Screen("withdraw", request=request, effect=_without_grant(request))
+        if budget_metrics(request, "status", "granted"):
+            warnings = confirming.warnings(await visit.call("DELETE", path, query=confirming.DRY_RUN))
+    return Screen("withdraw", warnings=warnings, request=request)
