@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from apis.meta.abridging import abridged
 from apis.meta.field_errors import FieldError, go_quote
 from apis.meta.values import valueclass
 
@@ -203,6 +204,13 @@ def forbidden(resource: Resource, name: str, why: str, *, causes: Sequence[Cause
             {"reason": cause.reason, "message": cause.message, "field": cause.field} for cause in causes
         ]
     return StatusError(403, "Forbidden", message, details=details)
+
+
+def forbidden_values(resource: Resource, name: str, errors: Sequence[FieldError]) -> StatusError:
+    """Returns a 403 error with the same causes as `invalid`."""
+    why = "; ".join(abridged([str(error) for error in errors], MAX_CAUSES))
+    causes = [Cause(error.type.value, error.field, error.message) for error in errors[:MAX_CAUSES]]
+    return forbidden(resource, name, why, causes=causes)
 
 
 def denied_by_policy(resource: Resource, name: str, why: str, reason: str, cause_reason: str = "") -> StatusError:

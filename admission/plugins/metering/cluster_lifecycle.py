@@ -1,8 +1,9 @@
-"""Guards the two changes that take a cluster's name away from its meter: a handover and a deletion."""
+"""Guards the risky changes to a MeteredCluster: a handover, a deletion, and the loss of its restriction."""
 
 from admission.attributes import Attributes, CreateAttributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import MeteredClusters
+from apis.garden.v1beta1.metering.allowed_namespaces import dropped_restriction
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, entries_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
@@ -13,6 +14,8 @@ class ClusterLifecycle:
     """Lets only administrators change a MeteredCluster's `status.clusterUID` once it is set, and warns on deletion.
 
     The uid also tells the server which cluster is the hub, whose state affects every quota.
+
+    The plugin also refuses an update that drops a restricted member's `spec.namespaces`.
     """
 
     def __init__(self, rights: Rights, clusters: MeteredClusters) -> None:
@@ -26,6 +29,8 @@ class ClusterLifecycle:
         if attributes.obj is None:
             self._warn_of_retirement(attributes)
             return
+        if error := dropped_restriction(attributes.obj, attributes.old):
+            raise attributes.invalid(error)
         owner = text_at(attributes.old, "status", "clusterUID")
         if owner in ("", text_at(attributes.obj, "status", "clusterUID")):
             return

@@ -95,7 +95,7 @@ class ClaimRights:
             )
 
     async def _check_against_object(self, attributes: Attributes, claim: Object) -> None:
-        """Raises 422 if a cluster can't get new claims, or if the claim and the cluster name different Shoots."""
+        """Refuses a claim if its cluster can't get new claims, or if the two name different Shoots."""
         name = _cluster_of(claim)
         cluster = await self._owners.metered_cluster(name)
         # Someone who may charge every cluster can also record usage by hand, for a cluster without a meter.

@@ -83,7 +83,7 @@ async def test_a_spent_budget_is_announced_once_and_only_its_sponsor_can_postpon
         assert (marked[EXPIRATION], marked[REGULAR_EXPIRATION]) == (at(60 + 24), at(14 * 24))
         for apply in (False, True):
             status, body = await annotate({EXPIRATION: at(85)}, apply=apply)
-            assert status == 422
+            assert status == 403
             assert mentions(body["message"], at(60 + 24), "budget", "garden-trial/quota")
             await annotate({SPENT_BUDGETS: "", REGULAR_EXPIRATION: at(999)}, apply=apply)
         await annotate({}, apply=True)

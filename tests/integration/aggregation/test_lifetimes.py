@@ -73,7 +73,7 @@ async def test_only_users_who_may_update_the_quota_can_exceed_its_lifetime(
 
     later = end + timedelta(days=300)
     assert (await set_expiration(server, shoot, sponsor, later))[0] == 200
-    assert (await set_expiration(server, shoot, member, later + second))[0] == 422
+    assert (await set_expiration(server, shoot, member, later + second))[0] == 403
 
     _, found = await server.ask(shoot, pair=member)
     found["metadata"]["labels"] = {"team": "blue"}

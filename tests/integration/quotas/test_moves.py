@@ -108,7 +108,7 @@ async def test_simultaneous_moves_never_form_a_cycle(installation: TimedInstalla
     first, second = installation.apis
     for other in (first, second) * 5:
         answers = await asyncio.gather(move(first, "sales", "research"), move(other, "research", "sales"))
-        assert sorted(answer.status for answer in answers) == [200, 422], answers
+        assert sorted(answer.status for answer in answers) == [200, 403], answers
 
         answers = await asyncio.gather(move(first, "sales", None), move(other, "research", None))
         assert [answer.status for answer in answers] == [200, 200], answers

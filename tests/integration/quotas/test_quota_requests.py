@@ -155,7 +155,7 @@ async def test_what_cannot_be_granted_is_said(api: Api) -> None:
     await api.have(a_request(quota="share", metrics={"gpu": "1"}))
     await api.patch("Quota", "garden-trial", "share", {"spec": {"metrics": {"gpu": None}}})
     unlimited = await decide(api, "request", decision="Grant")
-    assert unlimited.status == 422
+    assert unlimited.status == 403
     assert unlimited.causes == [("spec.metrics[gpu]", "FieldValueForbidden")]
 
     for wrong, code in (({}, 422), ({"decision": "Perhaps"}, 422), ({"decison": "Grant"}, 400)):

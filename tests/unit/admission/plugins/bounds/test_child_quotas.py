@@ -82,7 +82,7 @@ async def test_a_child_can_only_leave_its_parent_if_its_own_selector_requires_a_
     alone = a_department_quota("vision", 1)
     del alone["spec"]["parentRef"]
 
-    with raises_status(422, causes=[("spec.parentRef", "FieldValueForbidden")]):
+    with raises_status(403, causes=[("spec.parentRef", "FieldValueForbidden")]):
         await department.write(alone)
     alone["spec"]["namespaceSelector"] = {"matchLabels": {"team": "vision"}}
     assert await department.write(alone) == []

@@ -65,7 +65,7 @@ async def test_an_annotated_binding_may_precede_its_secret(lookups: FakeLookups)
 
     (warning,) = attributes.warnings
     assert mentions(warning, "secretRef.name", f"{NAMESPACE}/core")
-    with raises_status(422, causes=MISSING_SECRET):
+    with raises_status(403, causes=MISSING_SECRET):
         await referring(lookups).validate(updating(a_binding(), a_waiting_binding()))
 
 

@@ -76,13 +76,13 @@ def test_a_binding_with_charges_cannot_wait_for_a_quota(simulator: QuotaSimulato
     simulator.put(waiting("early"))
     simulator.put(a_shoot(machines=1))
 
-    with raises_status(422, "late", "in use", causes=[("quotas[0]", "FieldValueNotFound")]):
+    with raises_status(403, "late", "in use", causes=[("quotas[0]", "FieldValueNotFound")]):
         simulator.put(waiting("late"))
 
 
 def test_the_annotation_stays_while_a_quota_is_missing(simulator: QuotaSimulator) -> None:
     simulator.put(waiting("late"))
-    with raises_status(422, "late", ALLOW_MISSING, causes=[("quotas[0]", "FieldValueNotFound")]):
+    with raises_status(403, "late", ALLOW_MISSING, causes=[("quotas[0]", "FieldValueNotFound")]):
         simulator.put(a_binding(quotas=["late"]))
 
     simulator.put(a_quota(name="late"))

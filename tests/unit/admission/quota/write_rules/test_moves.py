@@ -43,7 +43,7 @@ def tree() -> QuotaSimulator:
     ],
 )
 def test_a_move_cannot_detach_a_quota(tree: QuotaSimulator, name: str, parent: str, fact: str, dry_run: bool) -> None:
-    with raises_status(422, "spec.parentRef", fact):
+    with raises_status(403, "spec.parentRef", fact):
         tree.put(quota(name, parent), dry_run=dry_run)
 
 
@@ -51,7 +51,7 @@ def test_an_older_quota_cannot_displace_a_child(tree: QuotaSimulator) -> None:
     for number in range(1, MAX_CHILDREN):
         tree.put(quota(f"team-{number}", "top"))
 
-    with raises_status(422, f"{MAX_CHILDREN} child quotas"):
+    with raises_status(403, f"{MAX_CHILDREN} child quotas"):
         tree.put(quota("alone", "top"))
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from apis.garden.v1beta1.metering.allowed_namespaces import dropped_restriction
 from apis.garden.v1beta1.metering.meteredcluster import is_hub, restriction_of
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
@@ -27,10 +28,10 @@ def test_a_list_of_namespaces_restricts_a_member() -> None:
 def test_a_restriction_is_only_lifted_explicitly() -> None:
     old = a_cluster(namespaces=["a", "b"])
 
-    (fault,) = faults(a_cluster(), old)
+    fault = dropped_restriction(a_cluster(), old)
 
-    assert mentions(fault, "spec.namespaces", "Required")
-    assert faults(a_cluster(namespaces=["*"]), old) == []
+    assert mentions(str(fault), "spec.namespaces", "Required")
+    assert dropped_restriction(a_cluster(namespaces=["*"]), old) is None
 
 
 def test_an_unrestricted_member_stays_a_member_until_its_list_is_removed() -> None:
