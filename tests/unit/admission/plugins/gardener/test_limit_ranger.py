@@ -183,10 +183,10 @@ async def test_defaults_come_from_ranges_and_classes_from_the_profile(lookups: F
 
 async def test_a_terminating_shoot_gets_no_defaults(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", defaultMachineType="m4.large")]
-    shoot = deleting(shoot_with(a_worker(machineType=None)))
+    shoot = deleting(shoot_with(a_worker(name="new", machineType=None)))
     attributes = updating(shoot, deleting(shoot_with(a_worker())))
     await limited(lookups).admit(attributes)
-    assert attributes.obj == deleting(shoot_with(a_worker(machineType=None)))
+    assert attributes.obj == deleting(shoot_with(a_worker(name="new", machineType=None)))
 
 
 async def test_a_changed_range_counts_at_once(lookups: FakeLookups) -> None:
