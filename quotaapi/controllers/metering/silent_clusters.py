@@ -44,7 +44,7 @@ _TIME_TO_RECONNECT: Final = timedelta(seconds=TIMEOUT_SECONDS)
 
 
 class Reachability:
-    """Tracks for how long this server has been able to store heartbeats."""
+    """Tracks for how long this server has been able to store changes, such as heartbeats."""
 
     def __init__(self, clock: Callable[[], datetime], has_etcd_trouble: Callable[[], bool]) -> None:
         self._clock = clock
