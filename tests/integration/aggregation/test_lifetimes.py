@@ -57,7 +57,7 @@ async def test_only_users_who_may_update_the_quota_can_exceed_its_lifetime(
 
     cluster.may = may
     status, body = await set_expiration(server, shoot, member, end + second)
-    assert (status, body["reason"]) == (422, "Invalid")
+    assert (status, body["reason"]) == (403, "Forbidden")
     assert mentions(body["message"], "clusterLifetimeDays", f"{namespace}/quota")
     review = {
         "verb": "update",

@@ -39,7 +39,7 @@ def test_an_unrestricted_member_stays_a_member_until_its_list_is_removed() -> No
 
     assert restriction_of(cluster, lambda _name: ["a"]) == set()
     assert not is_hub(cluster, "hub")
-    assert faults(a_cluster(), cluster) == []
+    assert dropped_restriction(a_cluster(), cluster) is None
     assert is_hub(a_cluster(), "hub")
 
 

@@ -1,0 +1,257 @@
+"""An update changes only what its user asks for, and its refusal never makes a tool delete the object."""
+
+from collections.abc import Awaitable, Callable
+
+import pytest
+
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
+from apis.meta.encoding.codec import encode
+from apis.meta.fieldmanager.apply import LAST_APPLIED
+from apis.meta.values import Object
+from tests.helpers.clients.api import Answer, Api
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import (
+    a_binding,
+    a_metered_cluster,
+    a_profile,
+    a_quota,
+    a_shoot,
+    a_worker,
+    an_object,
+)
+
+SHOOT = ("Shoot", "garden-dev", "shoot")
+RANGE = ("ShootLimitRange", "garden-dev", "range")
+PATH = "namespaces/garden-dev/shoots/shoot"
+WORKER = "spec.cloud.aws.workers[0]"
+MIN = "autoScalerMin"
+MAX = "autoScalerMax"
+
+Client = Callable[[Api, Object], Awaitable[Answer]]
+
+
+def defaults(machine: str, volume: str, size: str, least: int, most: int) -> Object:
+    """Returns the spec of a ShootLimitRange that has a default for every required field."""
+    machines = {"type": "Worker", "defaultRequest": {"machines": str(least)}, "default": {"machines": str(most)}}
+    sizes = {"type": "Machine", "default": {"storage.standard": size, "storage.premium": size}}
+    return {"defaultMachineType": machine, "defaultVolumeType": volume, "limits": [machines, sizes]}
+
+
+STORED = a_worker(machine="small", volume="gp2", size="100Gi", minimum=2, maximum=5)
+NEW = a_worker(name="new", machine="gpu", volume="io1", size="20Gi", minimum=1, maximum=1)
+
+
+def a_file(**fields: object) -> Object:
+    return a_shoot(workers=[{"name": "worker", **fields}])
+
+
+def workers(shoot: Object) -> list[Object]:
+    return list(shoot["spec"]["cloud"]["aws"]["workers"])
+
+
+async def have_defaulted_shoot(api: Api, least: int = 2, most: int = 5) -> None:
+    """Creates a Shoot from a range's defaults, and then changes them all."""
+    spec = defaults("small", "gp2", "100Gi", least, most)
+    limit_range = an_object("ShootLimitRange", name="range", namespace="garden-dev", spec=spec)
+    await api.have(a_profile(), a_quota(days=14), a_binding(quotas=["quota"]), limit_range, a_file())
+    assert (await api.patch(*RANGE, {"spec": defaults("gpu", "io1", "20Gi", 1, 1)})).status == 200
+
+
+async def patched(api: Api, media_type: str, body: object, **params: str) -> Answer:
+    headers = {"Content-Type": f"application/{media_type}"}
+    return await api.request("PATCH", PATH, body, headers=headers, params=params)
+
+
+async def replace(api: Api, file: Object) -> Answer:
+    stored = (await api.get(*SHOOT)).body["metadata"]
+    kept = {name: stored[name] for name in ("resourceVersion", "finalizers") if name in stored}
+    return await api.update(file | {"metadata": file["metadata"] | kept})
+
+
+async def merge_patch(api: Api, file: Object) -> Answer:
+    return await api.patch(*SHOOT, file)
+
+
+async def json_patch(api: Api, file: Object) -> Answer:
+    return await patched(api, "json-patch+json", [{"op": "replace", "path": "/spec", "value": file["spec"]}])
+
+
+async def strategic_patch(api: Api, file: Object) -> Answer:
+    return await patched(api, "strategic-merge-patch+json", file)
+
+
+async def client_side_apply(api: Api, file: Object) -> Answer:
+    metadata = file["metadata"] | {"annotations": {LAST_APPLIED: encode(file).decode()}}
+    return await strategic_patch(api, file | {"metadata": metadata})
+
+
+async def server_side_apply(api: Api, file: Object) -> Answer:
+    return await patched(api, "apply-patch+yaml", file, fieldManager="flux", force="true")
+
+
+SHOW_THEIR_FILE = [replace, merge_patch, json_patch, client_side_apply, server_side_apply]
+
+
+@pytest.mark.parametrize("send", [*SHOW_THEIR_FILE, strategic_patch])
+async def test_new_defaults_only_reach_new_groups(api: Api, send: Client) -> None:
+    await have_defaulted_shoot(api)
+
+    answer = await send(api, a_shoot(workers=[{"name": "worker"}, {"name": "new"}]))
+
+    assert (workers(answer.body), answer.warnings) == ([STORED, NEW], ())
+    assert await api.used("garden-trial", "quota") == {"cpu": "14"}
+
+
+async def test_a_renamed_group_is_new(api: Api) -> None:
+    await have_defaulted_shoot(api)
+
+    assert workers((await replace(api, a_shoot(workers=[{"name": "new"}]))).body) == [NEW]
+
+
+async def test_a_field_that_leaves_an_applied_file_keeps_its_value(api: Api) -> None:
+    await have_defaulted_shoot(api)
+    changed = a_worker(machine="large", size="30Gi", minimum=3, maximum=4)
+    await server_side_apply(api, a_shoot(workers=[changed]))
+
+    assert workers((await server_side_apply(api, a_file())).body) == [changed]
+
+
+@pytest.mark.parametrize("deleted", [RANGE, SHOOT])
+async def test_values_are_kept_without_the_range_and_in_a_terminating_shoot(api: Api, deleted) -> None:
+    await have_defaulted_shoot(api)
+    await api.patch(*SHOOT, {"metadata": {"finalizers": ["example.org/teardown"]}})
+    await api.delete(*deleted)
+
+    answer = await replace(api, a_file())
+    await api.patch(*SHOOT, {"metadata": {"finalizers": None}})
+
+    assert answer.status == 200, answer
+    assert workers(answer.body) == [STORED]
+
+
+@pytest.mark.parametrize("send", SHOW_THEIR_FILE)
+@pytest.mark.parametrize(("given", "number", "kept"), [(MAX, 1, MIN), (MIN, 7, MAX)])
+async def test_a_kept_number_gives_way(api: Api, send: Client, given: str, number: int, kept: str) -> None:
+    await have_defaulted_shoot(api)
+
+    answer = await send(api, a_file(**{given: number}))
+
+    assert answer.status == 200, answer
+    assert workers(answer.body) == [STORED | {MIN: number, MAX: number}]
+    (warning,) = answer.warnings
+    assert mentions(warning, f"{WORKER}.{kept}", STORED[kept], number)
+
+
+async def test_an_unchanged_minimum_that_equalled_the_maximum_gives_way_under_a_range(api: Api) -> None:
+    await have_defaulted_shoot(api, least=4, most=4)
+
+    lowered = await strategic_patch(api, a_file(autoScalerMax=2))
+    await api.delete(*RANGE)
+    without_range = await strategic_patch(api, a_file(autoScalerMax=1))
+
+    assert workers(lowered.body) == [STORED | {MIN: 2, MAX: 2}]
+    (warning,) = lowered.warnings
+    assert mentions(warning, f"{WORKER}.{MIN}", 4, 2)
+    assert without_range.status == 422
+
+
+@pytest.mark.parametrize("send", SHOW_THEIR_FILE)
+@pytest.mark.parametrize("numbers", [{MIN: 6, MAX: 5}, {MIN: 2, MAX: 1}, {MAX: -1}])
+async def test_a_slip_in_the_file_itself_is_invalid(api: Api, send: Client, numbers: Object) -> None:
+    await have_defaulted_shoot(api)
+
+    answer = await send(api, a_file(**numbers))
+
+    assert (answer.status, answer.causes) == (422, [(f"{WORKER}.{MAX}", "FieldValueInvalid")])
+
+
+@pytest.mark.parametrize("recorded", ["{", "[]", '{"spec": {"cloud": {"aws": {"workers": [1, {"name": []}]}}}}'])
+async def test_a_damaged_record_of_the_applied_file_is_ignored(api: Api, recorded: str) -> None:
+    await have_defaulted_shoot(api)
+    file = a_file()
+    file["metadata"]["annotations"] = {LAST_APPLIED: recorded}
+
+    assert workers((await replace(api, file)).body) == [STORED]
+
+
+@pytest.mark.parametrize(
+    ("fields", "cpus", "refuser"),
+    [
+        ({"machineType": "large"}, "16", "garden-dev/range"),
+        ({MIN: 9}, "16", "garden-dev/range"),
+        ({MIN: 11}, "100", "quota"),
+    ],
+)
+async def test_kept_values_must_still_fit(api: Api, fields: Object, cpus: str, refuser: str) -> None:
+    await have_defaulted_shoot(api)
+    await api.patch(*RANGE, {"spec": {"limits": [{"type": "Worker", "max": {"cpu": cpus}}]}})
+
+    answer = await replace(api, a_file(**fields))
+
+    assert answer.status == 403
+    assert mentions(answer.message, refuser, "cpu")
+
+
+@pytest.mark.parametrize(
+    ("least", "fields", "ratio", "largest"),
+    [(2, {}, "3", 6), (2, {MAX: 1}, "3", 6), (2, {}, "100", 10), (7, {"machineType": "large"}, "100", 5)],
+)
+async def test_a_reviews_largest_size_is_admitted(api: Api, least: int, fields: Object, ratio, largest: int) -> None:
+    await have_defaulted_shoot(api, least, max(least, 5))
+    await api.patch(*RANGE, {"spec": {"limits": [{"type": "Worker", "maxLimitRequestRatio": {"machines": ratio}}]}})
+
+    review = an_object("QuotaReview", name="", namespace="garden-dev", spec={"shoot": a_file(**fields)})
+    status = (await api.create(review)).body["status"]
+
+    assert status["workers"] == [{"name": "worker", "largestAutoScalerMax": largest}]
+    assert (await replace(api, a_file(**fields | {MAX: largest + 1}))).status == 403
+    assert (await replace(api, a_file(**fields | {MAX: largest}))).status == 200
+
+
+async def test_a_shoot_can_shrink_after_its_profile_has_dropped_the_provider(api: Api) -> None:
+    await have_defaulted_shoot(api)
+    dropped = {"spec": {"aws": None, "gcp": a_profile()["spec"]["aws"]}}
+    headers = {"Content-Type": "application/merge-patch+json"}
+    assert (await api.request("PATCH", "cloudprofiles/aws", dropped, headers=headers)).status == 200
+
+    assert (await replace(api, a_shoot(workers=[STORED | {MAX: 3}]))).status == 200
+    assert await api.used("garden-trial", "quota") == {"cpu": "6"}
+    assert (await replace(api, a_shoot(workers=[STORED | {"machineType": "large"}]))).status == 403
+    assert (await api.create(a_shoot("other"))).causes == [("spec.cloud.profile", "FieldValueInvalid")]
+
+
+@pytest.mark.parametrize("has_range", [True, False])
+@pytest.mark.parametrize(
+    ("worker", "annotations", "cause"),
+    [
+        ({"machineType": "smal"}, {}, (f"{WORKER}.machineType", "FieldValueNotSupported")),
+        ({"volumeType": "gp"}, {}, (f"{WORKER}.volumeType", "FieldValueNotSupported")),
+        ({}, {EXPIRATION: "tomorrow"}, (f"metadata.annotations[{EXPIRATION}]", "FieldValueInvalid")),
+        ({}, {CREATION_TIME: "today"}, (f"metadata.annotations[{CREATION_TIME}]", "FieldValueInvalid")),
+    ],
+)
+async def test_an_update_is_forbidden_with_the_causes_of_the_invalid_create(
+    api: Api, has_range: bool, worker: Object, annotations: Object, cause: tuple[str, str]
+) -> None:
+    await have_defaulted_shoot(api)
+    if not has_range:
+        await api.delete(*RANGE)
+    file = a_shoot(workers=[STORED | worker])
+    file["metadata"]["annotations"] = annotations
+
+    updated = await replace(api, file)
+    review = await api.create(an_object("QuotaReview", name="", namespace="garden-dev", spec={"shoot": file}))
+    created = await api.create(file | {"metadata": file["metadata"] | {"name": "other"}})
+
+    assert (updated.status, updated.causes, created.status) == (403, [cause], 422)
+    assert updated.body["details"]["causes"] == created.body["details"]["causes"] == review.body["status"]["causes"]
+    assert cause[0] in updated.message
+
+
+async def test_dropping_a_members_restriction_is_forbidden(api: Api) -> None:
+    await api.have(a_metered_cluster("west", namespaces=["a"]))
+    headers = {"Content-Type": "application/merge-patch+json"}
+
+    answer = await api.request("PATCH", "meteredclusters/west", {"spec": {"namespaces": None}}, headers=headers)
+
+    assert (answer.status, answer.causes) == (403, [("spec.namespaces", "FieldValueRequired")])
