@@ -2,6 +2,8 @@
 
 An edit that is undone while there is no leader may have either result. The model takes the one that the server
 gives: a longer lifetime leaves no trace, and a shorter one still cancels extensions.
+
+The hour after an outage is shorter than any step, so an overdue Shoot lives until the next day.
 """
 
 import asyncio
@@ -31,6 +33,7 @@ class Shoot:
 class Model:
     def __init__(self) -> None:
         self.today = 0
+        self.back = -1
         self.has_leader = True
         self.lifetimes: dict[str, float] = {"each": 14, "total": inf}
         self.bound = {"each"}
@@ -47,8 +50,11 @@ class Model:
 
     def set_date(self, shoot: Shoot, date: float) -> None:
         end = self.end(shoot.created, self.bound)
-        is_ignored = date == inf and end < inf
-        if date != shoot.date and not is_ignored:
+        if date == inf and end < inf:
+            if shoot.chosen < inf:
+                shoot.date = max(shoot.date, end)
+            shoot.chosen = inf
+        elif date != shoot.date:
             shoot.date = date
             shoot.chosen = date if date < end else inf
 
@@ -66,7 +72,11 @@ class Model:
             shoot.date = min(shoot.date, max(shortened_end, self.today + GRACE_DAYS))
             limit = min(self.end(shoot.created, self.bound), shoot.chosen)
             shoot.date = max(shoot.date, limit)
-        self.shoots = {name: shoot for name, shoot in self.shoots.items() if shoot.date > self.today}
+        self.shoots = {name: shoot for name, shoot in self.shoots.items() if self.survives(shoot)}
+
+    def survives(self, shoot: Shoot) -> bool:
+        has_reprieve = self.today == self.back and shoot.created < self.back and shoot.date < self.back
+        return shoot.date > self.today or has_reprieve
 
 
 async def take(step: Step, name: str, trial: Trial, model: Model) -> None:
@@ -94,9 +104,22 @@ async def take(step: Step, name: str, trial: Trial, model: Model) -> None:
             await trial.grant(days, name)
         case ("revoke",) if model.grants:
             await trial.revoke(model.grants.popitem()[0])
+        case _:
+            await let_happen(step, trial, model)
+
+
+async def let_happen(step: Step, trial: Trial, model: Model) -> None:
+    """Applies a step that is no edit."""
+    match step:
         case "wait", days:
             model.today += days
             await trial.wait(days)
+        case "outage", days:
+            model.today += days
+            model.back = model.today
+            model.has_leader = True
+            await trial.be_away(days)
+            await trial.lead()
         case "leader", has_leader:
             model.has_leader = has_leader
             await (trial.lead() if has_leader else trial.stop_leader())
@@ -121,11 +144,13 @@ QUOTAS = st.sampled_from(["each", "total"])
 STEPS = st.one_of(
     st.tuples(st.just("create"), DAYS),
     st.tuples(st.just("date"), st.integers(0, 5), DAYS),
+    st.tuples(st.just("date"), st.integers(0, 5), st.none()),
     st.tuples(st.just("lifetime"), QUOTAS, DAYS),
     st.tuples(st.just("bind"), st.sets(QUOTAS)),
     st.tuples(st.just("grant"), st.sampled_from([7, 14])),
     st.just(("revoke",)),
     st.tuples(st.just("wait"), st.sampled_from([1, 6, 7, 13])),
+    st.tuples(st.just("outage"), st.sampled_from([1, 8, 15])),
     st.tuples(st.just("leader"), st.booleans()),
 )
 
@@ -134,5 +159,7 @@ STEPS = st.one_of(
 @given(st.lists(STEPS, min_size=15, max_size=40))
 @example([("leader", False), ("grant", 7), ("wait", 15)])
 @example([("create", 28), ("lifetime", "each", 7), ("lifetime", "each", None)])
+@example([("date", 0, 7), ("date", 0, None), ("grant", 7), ("create", 28), ("date", 1, None), ("lifetime", "each", 42)])
+@example([("outage", 15), ("grant", 7), ("outage", 8), ("outage", 1)])
 def test_no_shoot_is_deleted_early_or_kept_too_long(steps: Sequence[Step]) -> None:
     asyncio.run(play(steps))

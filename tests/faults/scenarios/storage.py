@@ -2,9 +2,7 @@
 
 import asyncio
 import base64
-import os
 import shutil
-import subprocess
 import tempfile
 from collections.abc import Callable
 from pathlib import Path
@@ -17,6 +15,7 @@ from tests.faults.load import Load
 from tests.faults.rig import Bounds, one_etcd, rig
 from tests.helpers.etcd.filling import call, compact
 from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.snapshots import restore_snapshot, save_snapshot
 from tests.helpers.waiting import until
 
 SMALL_BACKEND_BYTES = 2 << 20
@@ -96,7 +95,7 @@ async def backup_is_restored(bounds: Bounds) -> None:
 
     This makes etcd's revision decrease.
     """
-    await _restored(bounds, _save_by_etcdctl, _restore_by_etcdctl)
+    await _restored(bounds, save_snapshot, restore_snapshot)
 
 
 async def data_are_put_back(bounds: Bounds) -> None:
@@ -120,33 +119,6 @@ async def _restored(bounds: Bounds, save: Step, restore: Step) -> None:
                         load.checker.conflicts = True
                         await load.some_answers(100)
                         before.stop()
-
-
-def _save_by_etcdctl(etcd: EtcdProcess, backup: Path) -> None:
-    _etcdctl(etcd, "snapshot", "save", str(backup))
-
-
-def _restore_by_etcdctl(etcd: EtcdProcess, backup: Path) -> None:
-    etcd.kill()
-    shutil.rmtree(etcd.data_directory)
-    _etcdctl(
-        etcd,
-        *("snapshot", "restore", str(backup)),
-        *("--data-dir", str(etcd.data_directory), "--name", "test"),
-        *("--initial-cluster", f"test={etcd.peer_url}"),
-        *("--initial-advertise-peer-urls", etcd.peer_url),
-    )
-    etcd.start()
-
-
-def _etcdctl(etcd: EtcdProcess, *arguments: str) -> None:
-    subprocess.run(
-        [etcd.tool, f"--endpoints={etcd.endpoint}", *arguments],
-        env={**os.environ, "ETCDCTL_API": "3"},
-        capture_output=True,
-        check=True,
-        timeout=60,
-    )
 
 
 def _save_by_copying(etcd: EtcdProcess, backup: Path) -> None:

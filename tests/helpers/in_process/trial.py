@@ -53,6 +53,7 @@ class Trial:
         self.world = world
         self._timers = timers
         self._context = world.leader()
+        self._back = START - _DAY
         self._leader: list[asyncio.Task[None]] = []
         newest = NewestRecords(self._context.reader, self._context.transactor)
         plugin = ExpirationAnnotation(newest, AsyncMock(may=AsyncMock(return_value=True)), lambda: world.now)
@@ -64,7 +65,7 @@ class Trial:
         await self.stop_leader()
         context = self._context
         registry = self.world.registry
-        controllers = [shoot_expiration(context, None)]
+        controllers = [shoot_expiration(context, None, lambda: self.world.now - self._back)]
         if not only_deletes:
             controllers += (
                 namespace_selection(context, registry.resolver, registry.namespaces),
@@ -82,6 +83,12 @@ class Trial:
             assert task.cancel(), task.exception()
         await asyncio.gather(*self._leader, return_exceptions=True)
         self._leader = []
+
+    async def be_away(self, days: int) -> None:
+        """Stops the server for some days. It comes back without a leader."""
+        await self.stop_leader()
+        self.world.wait(days=days)
+        self._back = self.world.now
 
     async def wait(self, days: int) -> None:
         await self._settle()

@@ -6,6 +6,7 @@ import pytest
 
 from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
 from tests.helpers.objects.builders import a_quota, a_request
+from tests.helpers.status_errors import raises_status
 
 Edit = Callable[[Trial], Awaitable[None]]
 
@@ -167,3 +168,84 @@ async def test_a_deleted_quota_stays_in_force_while_a_binding_names_it(trial: Tr
     await trial.world.delete("quotas", "garden-trial", "each")
     await trial.wait(1)
     await assert_lives_until(trial, 2, today=1)
+
+
+async def test_a_removed_date_follows_the_lifetime_again(trial: Trial) -> None:
+    await trial.set_date(3)
+    await trial.set_date(None)
+    assert await trial.dates() == {"shoot": 14}
+
+    await trial.grant(30)
+
+    await assert_lives_until(trial, 44, today=0)
+
+
+async def test_a_date_can_be_removed_after_the_lifetime_was_shortened(trial: Trial) -> None:
+    await trial.set_date(10)
+    await trial.set_lifetime(5)
+    assert await trial.dates() == {"shoot": 5}
+
+    await trial.set_date(None)
+    await trial.set_lifetime(30)
+
+    await assert_lives_until(trial, 30, today=0)
+
+
+async def test_a_date_can_be_removed_while_a_budget_is_spent(trial: Trial) -> None:
+    await trial.set_date(3)
+    await trial.edit_quota("each", budget=BUDGET | {"whenSpent": "Deny"})
+    await trial.wait(1)
+    with raises_status(403, "budget"):
+        await trial.set_date(4)
+
+    await trial.set_date(None)
+
+    await assert_lives_until(trial, 14, today=1)
+
+
+@pytest.mark.parametrize("days", [14, None])
+async def test_a_date_can_be_removed_during_a_deadline_which_stays(trial: Trial, days: int | None) -> None:
+    await trial.set_lifetime(days)
+    await trial.set_date(5)
+    await trial.edit_quota("each", budget=BUDGET)
+    await trial.wait(1)
+
+    await trial.set_date(None)
+    assert await trial.dates() == {"shoot": 2}
+
+    await trial.edit_quota("each", budget=None)
+    await assert_lives_until(trial, days, today=1)
+
+
+async def test_an_update_without_a_date_keeps_a_sponsors_extension(trial: Trial) -> None:
+    await trial.set_date(90)
+    await trial.set_date(None)
+    await assert_lives_until(trial, 90, today=0)
+
+
+@pytest.mark.parametrize(("is_raised", "dates"), [(True, {"shoot": 14}), (False, {})])
+async def test_a_budget_can_be_raised_after_an_outage(trial: Trial, is_raised: bool, dates: object) -> None:
+    await trial.edit_quota("each", budget=BUDGET)
+    await trial.wait(1)
+    await trial.be_away(3)
+    await trial.lead()
+    assert await trial.dates() == {"shoot": 2}
+
+    if is_raised:
+        await trial.edit_quota("each", budget={"metrics": {"cpu": "10000"}})
+    await trial.wait(1)
+
+    assert await trial.dates() == dates
+
+
+async def test_a_sponsor_can_extend_a_shoot_after_an_outage(trial: Trial) -> None:
+    await trial.be_away(20)
+    await trial.lead()
+    await trial.set_date(30)
+    await assert_lives_until(trial, 30, today=20)
+
+
+async def test_a_shoot_that_becomes_due_after_an_outage_gets_no_extra_time(trial: Trial) -> None:
+    await trial.be_away(14)
+    await trial.lead()
+    assert await trial.dates() == {}

@@ -1,0 +1,143 @@
+"""After an outage, a restore or an import, there is an hour to save the Shoots that became due."""
+
+import asyncio
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.meta.types.times import format_rfc3339
+from quotaapi.quotaserver.restore_guard import GUARD_SECONDS
+from tests.helpers.clients.api import Api
+from tests.helpers.etcd.filling import expire_leases
+from tests.helpers.etcd.process import EtcdProcess
+from tests.helpers.etcd.snapshots import restore_snapshot, save_snapshot
+from tests.helpers.fakes.clock import NOW
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.helpers.server.python_process import python
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.waiting import until
+
+BACK = NOW + timedelta(days=20)
+MINUTE = timedelta(minutes=1)
+PROJECTS = ("saved", "forgotten")
+
+
+async def have_trials(api: Api) -> None:
+    """Gives each project a Shoot with the project's name, which expires after 14 days."""
+    await api.have(a_profile(), a_quota(scope="project", days=14))
+    for project in PROJECTS:
+        await api.have(a_binding(namespace=project, quotas=["quota"]), a_shoot(project, namespace=project))
+
+
+async def grant(api: Api, project: str) -> None:
+    await api.have(a_request(namespace=project, days=30))
+    path = f"namespaces/{project}/quotarequests/request/approval"
+    assert (await api.request("PATCH", path, {"decision": "Grant"})).status == 200
+    await until_expires(api, project, days=44)
+
+
+async def until_expires(api: Api, project: str, *, days: int) -> None:
+    async def has_date() -> bool:
+        answer = await api.get("Shoot", project, project)
+        assert answer.status != 404, "deleted early"
+        date = format_rfc3339(NOW + timedelta(days=days))
+        return answer.status == 200 and answer.body["metadata"]["annotations"][EXPIRATION] == date
+
+    await until(has_date)
+
+
+async def until_gone(api: Api, project: str, name: str) -> None:
+    async def is_gone() -> bool:
+        return (await api.get("Shoot", project, name)).status == 404
+
+    await until(is_gone)
+
+
+async def survivors(api: Api) -> set[str]:
+    """Returns the remaining Shoots, once the leader has deleted one that was created with a past date."""
+    late = a_shoot("late", namespace="saved")
+    late["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(NOW)}
+    await api.have(late)
+    await until_gone(api, "saved", "late")
+    return {shoot["metadata"]["name"] for shoot in await api.items("Shoot")}
+
+
+async def assert_time_to_save(api: Api, clock: SetClock, *, minutes: int) -> None:
+    clock.set(BACK + (minutes - 1) * MINUTE)
+    assert await survivors(api) == {*PROJECTS}
+    await grant(api, "saved")
+
+    clock.set(BACK + minutes * MINUTE)
+    await until_gone(api, "forgotten", "forgotten")
+    assert await survivors(api) == {"saved"}
+
+
+async def test_a_snapshot_is_restored_behind_a_running_server(tmp_path: Path, own_etcd: EtcdProcess) -> None:
+    clock = SetClock(tmp_path / "clock", NOW)
+    with clock.server(tmp_path / "data", own_etcd.endpoint) as server:
+        async with server.client() as session:
+            api = Api(session)
+            await have_trials(api)
+            await asyncio.to_thread(save_snapshot, own_etcd, tmp_path / "snapshot")
+            for project in PROJECTS:
+                await grant(api, project)
+            clock.set(BACK)
+
+            await asyncio.to_thread(restore_snapshot, own_etcd, tmp_path / "snapshot")
+
+            await until(lambda: "reloading the watch cache" in server.log())
+            await until(server.is_ready, in_thread=True)
+            await until_expires(api, "forgotten", days=14)
+            # The hour starts after the restore guard, whose timer doesn't follow the test's clock.
+            await asyncio.sleep(GUARD_SECONDS)
+            await assert_time_to_save(api, clock, minutes=60)
+
+
+@pytest.mark.parametrize(("arguments", "minutes"), [((), 60), (("--lifetime-grace", "10m"), 10)])
+async def test_the_server_is_stopped_over_the_date(tmp_path: Path, own_etcd_url: str, arguments, minutes: int) -> None:
+    clock = SetClock(tmp_path / "clock", NOW)
+    server = clock.server(tmp_path / "data", own_etcd_url, arguments=arguments)
+    with server:
+        async with server.client() as session:
+            await have_trials(Api(session))
+    clock.set(BACK)
+
+    with server:
+        async with server.client() as session:
+            assert await survivors(Api(session)) == {*PROJECTS}
+            await assert_time_to_save(Api(session), clock, minutes=minutes)
+
+
+async def test_an_export_is_imported_after_the_date(tmp_path: Path, own_etcd: EtcdProcess) -> None:
+    clock = SetClock(tmp_path / "clock", NOW)
+    server = clock.server(tmp_path / "data", own_etcd.endpoint)
+    file = (str(tmp_path / "export"), "--etcd-servers", own_etcd.endpoint)
+    with server:
+        async with server.client() as session:
+            await have_trials(Api(session))
+    assert python.run("-m", "quotaapi", "export", *file).returncode == 0
+    assert python.run("-m", "quotaapi", "import", *file, "--etcd-prefix", "/new").returncode == 0
+    clock.set(BACK)
+
+    with clock.server(tmp_path / "data", own_etcd.endpoint, arguments=("--etcd-prefix", "/new")) as server:
+        async with server.client() as session:
+            assert await survivors(Api(session)) == {*PROJECTS}
+            await assert_time_to_save(Api(session), clock, minutes=60)
+
+
+async def test_a_change_of_leader_delays_nothing(tmp_path: Path, own_etcd_url: str) -> None:
+    clock = SetClock(tmp_path / "clock", NOW)
+    with clock.server(tmp_path / "one", own_etcd_url) as leader:
+        await until(lambda: "\nquotaapi_leader 1\n" in leader.request("GET", "/metrics").text, in_thread=True)
+        with clock.server(tmp_path / "two", own_etcd_url) as follower:
+            async with follower.client() as session:
+                api = Api(session)
+                await have_trials(api)
+                leader.kill9()
+                clock.set(NOW + timedelta(days=14))
+                await expire_leases(own_etcd_url)
+
+                for project in PROJECTS:
+                    await until_gone(api, project, project)
