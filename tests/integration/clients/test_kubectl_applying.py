@@ -2,12 +2,14 @@
 
 import pytest
 
+from apis.group import GROUP
 from apis.meta.encoding.codec import encode
 from apis.meta.values import Object
 from tests.helpers.clients.kubectl import OPENAPI_V3_MINOR, Kubectl
 from tests.helpers.clients.team_quota import TEAM, cpu_of, with_cpu
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.helpers.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
 
@@ -35,6 +37,27 @@ def test_apply_removes_its_own_fields_and_keeps_those_of_others(kubectl, team) -
     assert found["metadata"]["annotations"]["others"] == "stay"
 
 
+@pytest.mark.parametrize("patch_type", ["merge", "strategic", "json"])
+def test_only_a_patch_with_a_resource_version_has_a_precondition(kubectl, team, patch_type) -> None:
+    def patch(version: str | None) -> tuple[str, ...]:
+        change: object = {"metadata": {"resourceVersion": version}, "spec": {"metrics": {"cpu": "6"}}}
+        if patch_type == "json":
+            operation = {"op": "replace", "value": version} if version else {"op": "remove"}
+            cpu = {"op": "replace", "path": "/spec/metrics/cpu", "value": "6"}
+            change = [operation | {"path": "/metadata/resourceVersion"}, cpu]
+        return "patch", "squota", "team", f"--type={patch_type}", "-p", encode(change).decode()
+
+    kubectl.output("apply", "-f", "-", objects=[team])
+    stale = kubectl.get("squota", "team")["metadata"]["resourceVersion"]
+    kubectl.output("annotate", "squota", "team", "others=stay")
+
+    refusal = kubectl.error(*patch(stale))
+    kubectl.output(*patch(None))
+
+    assert mentions(refusal, "Conflict")
+    assert cpu_of(kubectl) == "6"
+
+
 def test_apply_changes_one_item_of_a_list(kubectl, namespace) -> None:
     profile = a_profile(name=f"sky-{namespace}")
     kubectl.output("apply", "-f", "-", objects=[profile])
@@ -49,6 +72,34 @@ def test_apply_changes_one_item_of_a_list(kubectl, namespace) -> None:
     assert [(machine["name"], machine["memory"]) for machine in stored] == [
         (machine["name"], machine["memory"]) for machine in machines
     ]
+
+
+@pytest.mark.parametrize("kind", ["Quota", "CrossSecretBinding", "ShootLimitRange", "Shoot"])
+def test_a_file_can_be_applied_after_an_exported_copy(kubectl: Kubectl, namespace: str, kind: str) -> None:
+    limits = [{"type": "Worker", "max": {"machines": "9"}}]
+    objects = [
+        a_profile(name=f"sky-{namespace}"),
+        a_quota(namespace=namespace),
+        a_binding(namespace=namespace, quotas=["quota"], quota_namespace=namespace),
+        an_object("ShootLimitRange", name="range", namespace=namespace, spec={"limits": limits}),
+        a_shoot(namespace=namespace, profile=f"sky-{namespace}"),
+    ]
+    [manifest] = [obj for obj in objects if obj["kind"] == kind]
+    name = f"{kind}.{GROUP}/{manifest['metadata']['name']}"
+    kubectl.output("apply", "-f", "-", objects=objects)
+
+    def applies_exported_copy() -> bool:
+        # A controller may update the object in between, which makes the copy stale.
+        return kubectl("apply", "-f", "-", objects=[kubectl.get(name)]).returncode == 0
+
+    wait_until(applies_exported_copy)
+    uid = kubectl.get(name)["metadata"]["uid"]
+    manifest["metadata"]["labels"] = {"from": "file"}
+
+    kubectl.output("apply", "-f", "-", objects=[manifest])
+
+    found = kubectl.get(name)["metadata"]
+    assert (found["uid"], found["labels"]) == (uid, {"from": "file"})
 
 
 @pytest.fixture

@@ -34,6 +34,16 @@ async def test_an_update_with_a_version_newer_than_the_cache_reads_etcd() -> Non
     assert (new["spec"]["metrics"]["cpu"], new["metadata"]["labels"]) == ("11", {"x": "1"})
 
 
+@pytest.mark.parametrize("version", [None, ""])
+async def test_a_patch_that_removes_the_version_applies_to_the_newest_object(version: str | None) -> None:
+    rig, _ = await a_rig()
+    rig.change_on_other_replica("a", lambda obj: obj["metadata"].update(labels={"x": "1"}))
+
+    new = shown(await rig.patch("a", merging({"metadata": {"resourceVersion": version, "labels": {"y": "2"}}})))
+
+    assert new["metadata"]["labels"] == {"x": "1", "y": "2"}
+
+
 async def test_a_version_from_the_future_conflicts() -> None:
     rig, obj = await a_rig()
     obj["metadata"]["resourceVersion"] = "999999999"
