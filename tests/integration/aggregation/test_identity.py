@@ -8,6 +8,8 @@ import pytest
 import requests
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from tests.helpers.server.process import GROUP_PATH
+
 pytestmark = pytest.mark.integration
 
 CLAIM = {"X-Remote-User": "alice", "X-Remote-Group": "system:masters"}
@@ -45,6 +47,19 @@ async def test_the_front_proxy_passes_the_user_in_headers(server, quotas, namesp
             "namespace": namespace,
         },
     }
+
+
+@pytest.mark.parametrize(("is_proxy", "status"), [(True, b"400"), (False, b"100")])
+async def test_only_a_direct_client_is_told_to_continue(server, quotas, authorities, is_proxy, status) -> None:
+    pair = authorities.proxies.client("front-proxy-client") if is_proxy else authorities.users.client("alice")
+    head = (f"POST {GROUP_PATH}/{quotas} HTTP/1.1", "Host: x", "X-Remote-User: alice", "Expect: 100-continue")
+    reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=server.tls(pair))
+
+    writer.write("\r\n".join((*head, "Content-Length: 1", "", "{")).encode())
+    first = await reader.readline()
+    writer.close()
+
+    assert first.split()[1] == status
 
 
 async def test_a_user_may_have_hundreds_of_groups(server, quotas, cluster, authorities) -> None:
