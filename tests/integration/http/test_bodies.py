@@ -65,6 +65,15 @@ async def test_the_media_type_decides_how_a_patch_is_applied(server, media_type,
     assert answer.status == status
 
 
+@pytest.mark.parametrize(("ending", "status"), [(b"---\n", 201), (b"---\nkind: Quota\n", 400)])
+async def test_yaml_may_end_with_a_separator_but_not_with_a_second_document(server, ending, status) -> None:
+    body = codec.encode_yaml(a_quota(name="y", namespace="ns")) + ending
+
+    answer = await server.session.post(QUOTAS, data=body, headers={"Content-Type": "application/yaml"})
+
+    assert answer.status == status
+
+
 async def test_an_apply_is_yaml_and_creates(server) -> None:
     answer = await server.session.patch(
         f"{QUOTAS}/a?fieldManager=me&force=true",

@@ -34,6 +34,11 @@ def test_scalars_are_resolved_as_by_sigs_k8s_io_yaml(text: str, expected: object
     assert type(value) is type(expected)
 
 
+@pytest.mark.parametrize("ending", [b"---", b"---\n", b"---\n# comment\n", b"---\n---\n", b"...\n---\n"])
+def test_empty_documents_at_the_end_are_ignored(ending: bytes) -> None:
+    assert decode_yaml(b"---\na: 1\n" + ending).value == {"a": 1}
+
+
 def test_keys_become_text() -> None:
     data = b"1: a\nyes: b\n1.5: c\n2.0: d\n'x': e\n0x10: f\n"
     assert decode_yaml(data).value == {"1": "a", "true": "b", "1.5": "c", "2": "d", "x": "e", "16": "f"}
@@ -56,6 +61,9 @@ def test_keys_become_text() -> None:
         (b"a: !!int true", "cannot decode `true` as a !!int"),
         (b"a: !!binary '*'", "!!binary value contains invalid base64 data"),
         (b"a: 1\n---\nb: 2\n", "only one document is accepted"),
+        (b"a: 1\n---\n---\nb\n", "only one document is accepted"),
+        (b"a: 1\n---\n''\n", "only one document is accepted"),
+        (b"a: 1\n---\n{}\n", "only one document is accepted"),
         (b"<<: 1", "map merge requires map or sequence of maps as the value"),
         (b"<<: [{a: 1}, 2]", "map merge requires map or sequence of maps as the value"),
     ],
