@@ -27,6 +27,20 @@ def test_registering_again_changes_nothing(cluster) -> None:
     assert cluster.get("apiservice", service)["spec"] == before
 
 
+def test_registering_turns_the_check_of_the_certificate_back_on(cluster) -> None:
+    service = "v1beta1.garden.sapcloud.io"
+    before = cluster.get("apiservice", service)["spec"]
+    arguments = ["--external-name", "localhost", "--port", str(before["service"]["port"])]
+    insecure = '{"spec": {"caBundle": null, "insecureSkipTLSVerify": true}}'
+    cluster.kubectl("patch", "apiservice", service, "--type=merge", "-p", insecure)
+
+    quotaapi(cluster, "register", *arguments)
+    again = quotaapi(cluster, "register", *arguments)
+
+    assert cluster.get("apiservice", service)["spec"] == before
+    assert f"APIService {service} unchanged" in again
+
+
 def test_the_group_is_discovered_and_explained(cluster) -> None:
     names = cluster.kubectl("api-resources", "--api-group=garden.sapcloud.io", "-o", "name")
     explained = cluster.kubectl("explain", "quotas.spec.metrics").stdout.decode()

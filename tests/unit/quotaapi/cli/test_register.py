@@ -81,7 +81,7 @@ def test_the_ca_bundle_is_in_the_api_service() -> None:
     service = named(registration(ServiceLocation(), b"bundle"), "APIService", "v1beta1.garden.sapcloud.io")
 
     assert b64decode(service["spec"]["caBundle"]) == b"bundle"
-    assert "insecureSkipTLSVerify" not in service["spec"]
+    assert service["spec"]["insecureSkipTLSVerify"] is False
 
 
 @pytest.mark.parametrize("role", ["view", "edit", "admin"])
