@@ -140,6 +140,21 @@ def test_an_unreachable_cluster_is_reported_without_a_traceback(cluster, config)
     assert "Traceback" not in done.stderr
 
 
+def test_a_failure_that_leaves_the_api_service_behind_names_unregister(cluster, config, tmp_path, authorities) -> None:
+    cluster.refuses["secrets"] = 403
+    early = run(config, "register")
+    assert SERVICE not in cluster.applied
+
+    # With a CA file and a server outside the cluster, the only Secret is the token, which follows the APIService.
+    outside = ("--external-name=127.0.0.1", f"--port={reserved_port(cluster)}", f"--data-dir={tmp_path / 'data'}")
+    late = run(config, "register", *outside, f"--ca-file={authorities.kube.path}")
+
+    assert (early.returncode, late.returncode) == (1, 1)
+    assert SERVICE in cluster.applied
+    assert mentions(late.stderr, "cluster-admin", "APIService", "namespace", "quotaapi unregister")
+    assert not mentions(early.stderr, "unregister")
+
+
 def test_a_server_that_is_not_a_kube_apiserver_is_reported_with_its_response(cluster, config) -> None:
     cluster.aggregates = False
 
