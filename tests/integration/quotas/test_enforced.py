@@ -321,6 +321,82 @@ async def test_only_an_update_that_changes_what_is_limited_is_warned(api: Api) -
     assert mentions(str(added.warnings), "not enforced", "pods, requests.cpu")
 
 
+def limiting(field: str, *metrics: str) -> Object:
+    """Returns the part of a spec that gives the metrics a limit or a budget, depending on `field`."""
+    amounts = {"metrics": dict.fromkeys(metrics, "4000000")}
+    return amounts if field == "spec.metrics" else {"budget": amounts}
+
+
+@pytest.mark.parametrize("field", ["spec.metrics", "spec.budget.metrics"])
+@pytest.mark.parametrize(
+    ("metric", "instead"),
+    [
+        ("requests.cpu", "cpu"),
+        ("limits.memory", "memory"),
+        ("requests.nvidia.com/gpu", "gpu"),
+        ("amd.com/gpu", "gpu"),
+        ("count/shoots.garden.sapcloud.io", "shoots"),
+    ],
+)
+async def test_a_limit_that_counts_no_shoot_says_what_to_write(api: Api, field: str, metric: str, instead: str) -> None:
+    await api.have(a_profile(), a_quota(metrics={"machines": "9"}))
+    quota = a_quota(name="new", metrics={"machines": "9"})
+    quota["spec"] |= limiting(field, metric)
+
+    created = await api.create(quota)
+    updated = await api.patch("Quota", "garden-trial", "quota", {"spec": limiting(field, metric)})
+    unrelated = await api.patch("Quota", "garden-trial", "quota", {"spec": {"metrics": {"machines": "10"}}})
+
+    for answer in (created, updated):
+        [warning] = (text for text in answer.warnings if mentions(text, f"use {instead}"))
+        assert mentions(warning, field, metric)
+    assert unrelated.status == 200
+    assert not mentions(str(unrelated.warnings), f"use {instead}")
+
+
+@pytest.mark.parametrize(
+    ("quota", "has_profile"),
+    [
+        (a_quota(metrics={"requests.cpu": "4"}), False),
+        (a_quota(scope="project", metrics={"requests.cpu": "4"}), False),
+        (a_quota(metrics={"requests.cpu": "4", "cpus": "8"}), True),
+        (a_quota(metrics={"requests.storage": "1Ti", "pods": "9", "nodes.cpu": "8"}), True),
+        (for_pods(), True),
+    ],
+)
+async def test_a_limit_that_is_meant_for_pods_gets_no_advice_about_shoots(
+    api: Api, quota: Object, *, has_profile: bool
+) -> None:
+    await api.have(*([a_profile()] if has_profile else []))
+
+    created = await api.create(quota)
+
+    assert created.status == 201
+    assert not mentions(str(created.warnings), "Shoots")
+
+
+@pytest.mark.parametrize("selects", [None, BLUE])
+@pytest.mark.parametrize(
+    ("metric", "advice"),
+    [
+        ("count/shoots.garden.sapcloud.io", "use shoots"),
+        ("count/shoots", "use shoots"),
+        ("count/quotaclaims.garden.sapcloud.io", "use quotaclaims"),
+        ("count/quotarequests.garden.sapcloud.io", "ResourceQuota"),
+    ],
+)
+async def test_a_count_of_our_own_kinds_is_not_told_to_get_a_meter_or_a_selector(
+    api: Api, selects: dict[str, str] | None, metric: str, advice: str
+) -> None:
+    await api.have(a_meter())
+
+    created = await api.create(a_quota(scope="project", metrics={metric: "2"}, selects=selects))
+
+    [warning] = created.warnings
+    assert mentions(warning, metric, advice)
+    assert not mentions(warning, "Meter")
+
+
 async def test_no_client_can_set_the_condition(api: Api) -> None:
     await api.have(for_pods())
     forged = (enforced_condition((await api.request("GET", QUOTA)).body) or {}) | {"status": "True"}

@@ -132,8 +132,9 @@ def metric_hint(name: str, known: tuple[str, ...] | None = None) -> str:
     if hint := _field_hint(name):
         return hint
     lower = name.lower()
-    if canonical_metric(lower) is not None:
-        return f'did you mean "{lower}"?' if known is None or is_known(lower, known) else ""
+    meant = "shoots" if lower in ("cluster", "clusters") else lower  # The plugin and the web UI call Shoots clusters.
+    if canonical_metric(meant) is not None:
+        return f'did you mean "{meant}"?' if known is None or is_known(meant, known) else ""
     near = get_close_matches(lower, known or SUPPORTED, n=1, cutoff=0.8)
     return f'did you mean "{near[0]}"?' if near else ""
 

@@ -219,6 +219,8 @@ def test_a_quota_without_a_selector_is_enforced_if_the_server_checks_it_all(spec
         ("machineType", "spec.machineTypes"),
         ("shoots.lifetime", "spec.clusterLifetimeDays"),
         ("loadBalancers", '"loadbalancers"'),
+        ("clusters", '"shoots"'),
+        ("Cluster", '"shoots"'),
         ("Storage.premium", '"storage.premium"'),
         ("requests.NVIDIA.com/gpu", '"requests.nvidia.com/gpu"'),
     ],
