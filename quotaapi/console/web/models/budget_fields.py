@@ -52,12 +52,12 @@ def budget_hints(spec: ReadOnlyObject, *, selects: bool) -> dict[str, str]:
     """
     usual = ("requests.nvidia.com/gpu",) if selects else ("gpu", "cpu")
     names = {canonical_name(name): name for name in (COST, *usual, *budget_metrics(spec))}
-    return {name: _hint(metric) for metric, name in names.items()}
+    return {name: _hint(metric, selects=selects) for metric, name in names.items()}
 
 
-def _hint(metric: str) -> str:
+def _hint(metric: str, *, selects: bool) -> str:
     if metric == COST:
-        return "Uses the prices of the Meters."
+        return "Uses the prices of the Meters." if selects else "Uses the prices in each Shoot's CloudProfile."
     if format_of(metric) == "BinarySI":
         return "Size times hours. For example, 10Gi for a day is 240Gi."
     return "In hours: using 10 for one day spends 240."
