@@ -133,7 +133,7 @@ class RequestChange(ObjectChange):
         if after > before and quota.lifetime is not None:
             days = quota.lifetime.days + granted_days(self._ledger(balances, quota).grants) + after - before
             yield (
-                f"the lifetime becomes {days} days from creation, so {longer_lifetime_effect(is_removed=False)}. "
+                f"the lifetime becomes {days} days from creation, so {longer_lifetime_effect()}. "
                 "The dates won't move back when the grant ends or is revoked"
             )
 

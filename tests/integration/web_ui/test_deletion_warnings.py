@@ -16,7 +16,7 @@ pytestmark = pytest.mark.integration
 
 SHORTER = ("existing Shoots", "deleted", "7 days", "extended")
 LATER = ("existing Shoots", "later", "chose")
-NEVER = ("existing Shoots", "never", "chose")
+UNLIMITED = ("existing Shoots", "no longer limits", "chose")
 
 
 @pytest.fixture
@@ -50,7 +50,7 @@ def have_request(site: Installation, project: str, **terms) -> None:
 
 @pytest.mark.parametrize(
     ("quota", "days", "facts"),
-    [("trial", 7, SHORTER), ("plain", 7, SHORTER), ("trial", 30, LATER), ("trial", None, NEVER)],
+    [("trial", 7, SHORTER), ("plain", 7, SHORTER), ("trial", 30, LATER), ("trial", None, UNLIMITED)],
 )
 def test_changing_a_lifetime(site, project: str, quota: str, days: int | None, facts: tuple[str, ...]) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{project}/{quota}/edit")
@@ -69,7 +69,7 @@ def test_changing_a_lifetime(site, project: str, quota: str, days: int | None, f
         (["trial", "short"], [SHORTER]),
         (["short"], [SHORTER]),
         (["long"], [LATER]),
-        (["plain"], [NEVER]),
+        (["plain"], [UNLIMITED]),
         (["trial", "plain"], []),
     ],
 )
@@ -79,7 +79,7 @@ def test_changing_the_quotas_of_a_binding(site, project: str, quotas: list[str],
 
     text = warnings(site, "PATCH", f"{project}/crosssecretbindings/binding", patch)
 
-    assert [facts for facts in (SHORTER, LATER, NEVER) if mentions(text, *facts)] == expected
+    assert [facts for facts in (SHORTER, LATER, UNLIMITED) if mentions(text, *facts)] == expected
     assert "existing Shoots" not in warnings(site, "PATCH", f"{project}/crosssecretbindings/unused", patch)
 
 
@@ -88,12 +88,29 @@ def test_the_pages_that_bind_and_unbind_warn_before_they_change_anything(site, p
     before = site.api("GET", path).json()
     query = f"bindToNamespace={project}&kind=CrossSecretBinding&binding=binding"
 
-    Reader(site.url, ADMIN, f"/quotas/{project}/trial/unbind?{query}").shows(WARNING, *NEVER)
+    Reader(site.url, ADMIN, f"/quotas/{project}/trial/unbind?{query}").shows(WARNING, *UNLIMITED)
     page = Reader(site.url, ADMIN, f"/quotas/{project}/short/bind")
     page.submit({"bindToNamespace": project, "secretRef.name": "account"})
     page.shows(EFFECT, *SHORTER)
 
     assert site.api("GET", path).json() == before
+
+
+def test_losing_one_of_two_lifetimes_promises_no_unlimited_life(site, project: str) -> None:
+    def bind(*names: str) -> str:
+        patch = {"quotas": [{"namespace": project, "name": name} for name in names]}
+        return warnings(site, "PATCH", f"{project}/crosssecretbindings/binding", patch)
+
+    bind("trial", "long")
+    unbound = bind("trial")
+    bind("trial", "long")
+    removed = warnings(site, "PATCH", f"{project}/quotas/long", {"spec": {"clusterLifetimeDays": None}})
+
+    for text in (unbound, removed):
+        assert mentions(text, *UNLIMITED)
+        assert not mentions(text, "never")
+    assert mentions(unbound, f"{project}/long")
+    assert not mentions(unbound, f"{project}/trial")
 
 
 def test_granting_days(site, project: str) -> None:
