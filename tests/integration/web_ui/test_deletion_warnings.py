@@ -113,6 +113,15 @@ def test_losing_one_of_two_lifetimes_promises_no_unlimited_life(site, project: s
     assert not mentions(unbound, f"{project}/trial")
 
 
+def test_a_shorter_lifetime_is_confirmed_once(site, project: str) -> None:
+    page = Reader(site.url, ADMIN, f"/quotas/{project}/trial/edit")
+    page.fill({"Lifetime in days": "7"})
+    page.press("Save")
+
+    [effect] = page.texts(EFFECT)
+    assert mentions(effect, *SHORTER, "granted")
+
+
 def test_granting_days(site, project: str) -> None:
     have_request(site, project, days=30)
     approval = f"{project}/quotarequests/request/approval"

@@ -1,7 +1,7 @@
 """Describes the effects of a change to a quota, so that an administrator can confirm them.
 
-Limits that are already exceeded and budgets that are already spent aren't mentioned here, because the server
-warns about those itself.
+Shorter lifetimes, limits that are already exceeded and budgets that are already spent aren't mentioned here, because
+the server warns about those itself.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 from apis.garden.v1beta1.quotas.budget import WhenSpent, period_of, when_spent_of
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota, RawQuotaSpec
-from apis.meta.unstructured import own_namespace
 from apis.meta.values import ReadOnlyObject
 from quotaapi.console.model.limits import when_spent_text
 from quotaapi.console.web.models.form_fields import selector_text
@@ -29,7 +28,7 @@ def consequences(old: RawQuota, new: RawQuota, usages: Sequence[RawAppliedQuota]
             "The usage of newly selected namespaces counts immediately, even if it exceeds the limits."
         )
     if usages is None or usages:
-        yield from _for_clusters(old["spec"], new["spec"], usages)
+        yield from _for_clusters(old["spec"], new["spec"])
     if "budget" in old["spec"] and period_of(new, "spec") is Period.ONCE is not period_of(old, "spec"):
         yield "The budget will never renew, and the spending of earlier periods counts too."
     yield from when_spent_consequences(old, new)
@@ -44,12 +43,7 @@ def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]
         yield when_spent_text(new)
 
 
-def _for_clusters(old: RawQuotaSpec, new: RawQuotaSpec, usages: Sequence[RawAppliedQuota] | None) -> Iterator[str]:
-    days = new.get("clusterLifetimeDays")
-    before = old.get("clusterLifetimeDays")
-    if days and (before is None or days < before):
-        where = ", ".join(map(own_namespace, usages)) if usages else "all bound namespaces"
-        yield f"Existing clusters will be deleted once they are {days} days old, in {where}."
+def _for_clusters(old: RawQuotaSpec, new: RawQuotaSpec) -> Iterator[str]:
     types = new.get("machineTypes")
     allowed = old.get("machineTypes")
     if types is not None and (allowed is None or set(allowed) - set(types)):

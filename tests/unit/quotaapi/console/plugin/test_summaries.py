@@ -72,20 +72,13 @@ def test_quotas_are_ordered_by_their_fullest_namespace() -> None:
     ]
 
 
-@pytest.mark.parametrize(
-    ("change", "facts"),
-    [
-        ({"clusterLifetimeDays": 7}, ["deleted", "7 days", "exact", "over", "granted"]),
-        ({"machineTypes": ["small"]}, ["types", "small"]),
-    ],
-)
-def test_a_preview_names_whom_a_change_hits(change, facts) -> None:
+def test_a_preview_only_mentions_machine_types_if_the_quota_may_be_in_use() -> None:
     usages = [usage("exact", 10), usage("over", 11), usage("granted", 15, hard=25)]
-    spec = SHARE["spec"] | change
+    spec = SHARE["spec"] | {"machineTypes": ["small"]}
 
     (effect,) = consequences(SHARE, {"spec": spec}, usages)
 
-    assert mentions(effect, *facts)
+    assert mentions(effect, "types", "small")
     assert list(consequences(SHARE, {"spec": spec}, [])) == []
     assert len(list(consequences(SHARE, {"spec": spec}, None))) == 1
 
