@@ -1,16 +1,19 @@
 """An edit that changes when Shoots are deleted says so: in its response, in a dry run, and in the web UI."""
 
+from datetime import timedelta
 from uuid import uuid4
 
 import pytest
 
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot
 from tests.helpers.ui.installation import ADMIN, Installation
 from tests.helpers.ui.notices import EFFECT, WARNING
 from tests.helpers.ui.reader import Reader
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
@@ -184,3 +187,50 @@ def test_extend_says_that_a_grant_moves_the_date(site, project: str, capsys) -> 
     Reader(site.url, member, f"/clusters/{project}/shoot/extend").shows(WARNING, "granted", "automatically")
     assert site.plugin(member, "extend", "shoot", home=project) == 1
     assert mentions(capsys.readouterr().err, "grant", "automatically")
+
+
+def choose_date(site: Installation, project: str, *, day: int) -> str:
+    """Makes the Shoot expire `day` days after its creation, and returns that time."""
+    path = f"namespaces/{project}/shoots/shoot"
+    created = parse_rfc3339(site.api("GET", path).json()["metadata"]["creationTimestamp"])
+    date = format_rfc3339(created + timedelta(days=day))
+    site.api("PATCH", path, {"metadata": {"annotations": {EXPIRATION: date}}}).raise_for_status()
+    return date
+
+
+def pages_that_name_a_choice(site: Installation, project: str) -> list[bool]:
+    """Returns whether the cluster's page and the Extend page say that a user chose the date that they show."""
+    member = site.user(f"edit@{project}")
+    pages = (Reader(site.url, member, f"/clusters/{project}/shoot{path}") for path in ("", "/extend"))
+    return [mentions(page.text(), "chose this date", "granted") for page in pages]
+
+
+def test_the_pages_say_that_a_user_chose_the_date(site, project: str) -> None:
+    assert pages_that_name_a_choice(site, project) == [False, False]
+
+    choose_date(site, project, day=3)
+
+    assert pages_that_name_a_choice(site, project) == [True, True]
+
+
+@pytest.mark.parametrize(
+    "spec", [{"clusterLifetimeDays": 2}, {"budget": {"metrics": {"cpu": "1m"}, "whenSpent": "Expire"}}]
+)
+def test_the_pages_name_no_choice_if_the_cluster_expires_before_it(site, project: str, spec: Object) -> None:
+    chosen = choose_date(site, project, day=3)
+
+    site.api("PATCH", f"namespaces/{project}/quotas/trial", {"spec": spec}).raise_for_status()
+
+    path = f"namespaces/{project}/shoots/shoot"
+    wait_until(lambda: site.api("GET", path).json()["metadata"]["annotations"][EXPIRATION] < chosen)
+    assert pages_that_name_a_choice(site, project) == [False, False]
+
+
+def test_extend_promises_no_automatic_move_of_a_chosen_date(site, project: str) -> None:
+    choose_date(site, project, day=7)
+    site.api("PATCH", f"namespaces/{project}/quotas/trial", {"spec": {"clusterLifetimeDays": 7}}).raise_for_status()
+
+    page = Reader(site.url, site.user(f"edit@{project}"), f"/clusters/{project}/shoot/extend")
+
+    page.shows(WARNING, "7 days", "granted")
+    assert not mentions(page.text(), "automatically")

@@ -23,7 +23,7 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.model.charged import NODE, SERVICE, VOLUME, ChargedObject
 from quotaapi.console.model.headroom import headroom_of
-from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on
+from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on, has_chosen_date
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.web.models.columns import charged_columns, largest_by
@@ -88,6 +88,7 @@ async def detail(visit: Visit) -> Screen:
         shoot=shoot,
         workers=[worker for _, worker in workers_of(shoot or {})],
         by_budget=shoot is not None and expires_by_budget(annotations_of(shoot)),
+        is_chosen=shoot is not None and has_chosen_date(shoot),
         comparisons=compared(cluster, inside if is_countable else (), visit.currency),
         is_countable=is_countable,
         objects=table("objects", columns, rows, visit.query, order="type", cut_off=found.cut_off),
@@ -159,6 +160,7 @@ async def extend(visit: Visit) -> Screen:
         "extend",
         shoot=shoot,
         expires=expires and format_rfc3339(expires),
+        is_chosen=has_chosen_date(shoot),
         possible=possible,
         bound=bound,
         waived=bounds[0] if bounds and bounds[0] != bound else None,
