@@ -1,9 +1,8 @@
 """With the shipped roles, a sponsor can give a cluster more time, and the project's admin can't."""
 
-from dataclasses import dataclass
-from datetime import timedelta
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from uuid import uuid4
 
 import pytest
 
@@ -14,72 +13,52 @@ from apis.garden.v1beta1.gardener.shoot import (
     REGULAR_EXPIRATION,
     SPENT_BUDGETS,
 )
-from apis.group import GROUP
 from apis.meta.encoding.codec import encode
-from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from apis.meta.types.times import format_rfc3339
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from tests.helpers.facts import mentions
-from tests.helpers.kubernetes.cluster import Object, RealCluster
-from tests.helpers.kubernetes.people import Hands, person, user_with_role, wait_allowed
-from tests.helpers.objects.builders import a_binding, a_core, a_quota, a_request, a_shoot
+from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.people import Hands
+from tests.helpers.kubernetes.project import PRIVATE, Project, a_project
+from tests.helpers.objects.builders import a_request, a_worker, restored
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-PRIVATE = "PrivateSecretBinding"
-"""The kind of binding that the role `admin` may write."""
-
 FAR = "2999-01-01T00:00:00Z"
 
-
-@dataclass
-class Project:
-    """A project with a lifetime of 14 days. `sponsor` and `member` are kubeconfigs."""
-
-    cluster: RealCluster
-    name: str
-    sponsor: Path
-    member: Path
-
-    def as_admin(self, *arguments: str, stdin: bytes = b"") -> str:
-        return Hands(self.cluster, self.member, self.name)(*arguments, stdin=stdin)
-
-    def apply_shoot(self, *flags: str) -> None:
-        manifest = encode(a_shoot(namespace=self.name, binding_kind=PRIVATE))
-        assert self.as_admin("apply", *flags, "-f", "-", stdin=manifest) == ""
-
-    def metadata(self) -> Object:
-        return dict(self.cluster.get("shoot", "shoot", "-n", self.name)["metadata"])
-
-    def shows_day(self, day: int) -> bool:
-        date = parse_rfc3339(self.metadata()["creationTimestamp"]) + timedelta(days=day)
-        table = self.cluster.kubectl("get", "shoots", "-n", self.name, config=self.member).stdout.decode()
-        return format_rfc3339(date) in table
+SPENT = {"metrics": {"cpu": "1m"}, "whenSpent": "Expire"}
+"""A budget that a Shoot spends within seconds."""
 
 
 @pytest.fixture
-def project(cluster: RealCluster, namespace: str) -> Project:
-    name = f"project-{uuid4().hex[:8]}"
-    cluster.apply(
-        a_core("Namespace", name),
-        a_core("Secret", "account", name),
-        a_quota(name="trial", namespace=namespace, scope="project", days=14),
-        a_binding(namespace=name, kind=PRIVATE, quotas=["trial"], quota_namespace=namespace),
-    )
-    sponsor = person(cluster, f"sue-{name}")
-    cluster.kubectl("create", "clusterrolebinding", name, "--clusterrole=quotaapi:operator", f"--user=sue-{name}")
-    wait_allowed(cluster, sponsor, "update", f"quotas.{GROUP}", "-n", namespace)
-    return Project(cluster, name, sponsor, user_with_role(cluster, name, "admin", f"ada-{name}"))
+def project(cluster: RealCluster, tmp_path: Path) -> Iterator[Project]:
+    with a_project(cluster, tmp_path) as created:
+        yield created
+
+
+def edit_annotations(project: Project, *edits: str) -> None:
+    assert project.as_admin("annotate", "--overwrite", "shoot/shoot", *edits) == ""
+
+
+def dates(project: Project) -> tuple[str, str | None]:
+    """Returns the Shoot's expiration and its chosen date."""
+    annotations = project.metadata()["annotations"]
+    return annotations[EXPIRATION], annotations.get(CHOSEN_EXPIRATION)
+
+
+def grant_days(project: Project, days: int) -> None:
+    request = a_request(namespace=project.name, quota="trial", days=days)
+    request["spec"]["quotaRef"]["namespace"] = project.quota_namespace
+    assert project.as_admin("create", "-f", "-", stdin=encode(request)) == ""
+    assert kubectl_quota([f"--kubeconfig={project.sponsor}", "approve", f"{project.name}/request", "--yes"]) == 0
 
 
 @pytest.mark.parametrize("mode", ["--server-side=false", "--server-side=true"])
-def test_approved_days_move_the_date_and_applying_again_keeps_it(cluster, namespace, project: Project, mode) -> None:
+def test_approved_days_move_the_date_and_applying_again_keeps_it(cluster, project: Project, mode) -> None:
     project.apply_shoot(mode)
     assert project.shows_day(14)
-    request = a_request(namespace=project.name, quota="trial", days=30)
-    request["spec"]["quotaRef"]["namespace"] = namespace
-    assert project.as_admin("create", "-f", "-", stdin=encode(request)) == ""
 
-    assert kubectl_quota([f"--kubeconfig={project.sponsor}", "approve", f"{project.name}/request", "--yes"]) == 0
+    grant_days(project, 30)
 
     cluster.wait(lambda: project.shows_day(44))
     before = project.metadata()["annotations"]
@@ -88,11 +67,11 @@ def test_approved_days_move_the_date_and_applying_again_keeps_it(cluster, namesp
 
 
 @pytest.mark.parametrize("reason", ["lifetime", "budget"])
-def test_only_the_sponsor_can_lift_an_expiration(cluster, namespace, project: Project, reason: str) -> None:
+def test_only_the_sponsor_can_lift_an_expiration(cluster, project: Project, reason: str) -> None:
+    namespace = project.quota_namespace
     project.apply_shoot()
     if reason == "budget":
-        spec = {"clusterLifetimeDays": None, "budget": {"metrics": {"cpu": "1m"}, "whenSpent": "Expire"}}
-        cluster.kubectl("patch", "squota/trial", "-n", namespace, "--type=merge", "-p", encode({"spec": spec}).decode())
+        project.edit_quota(clusterLifetimeDays=None, budget=SPENT)
         both = {SPENT_BUDGETS, REGULAR_EXPIRATION}
         cluster.wait(lambda: both & project.metadata()["annotations"].keys() == {SPENT_BUDGETS})
     before = project.metadata()["annotations"]
@@ -114,3 +93,84 @@ def test_only_the_sponsor_can_lift_an_expiration(cluster, namespace, project: Pr
 
     assert Hands(cluster, project.sponsor, project.name)(*unbind) == ""
     cluster.wait(lambda: EXPIRATION not in project.metadata()["annotations"])
+
+
+@pytest.mark.parametrize("tool", ["apply", "server-side", "helm"])
+def test_a_date_that_is_taken_out_of_the_manifest_follows_the_lifetime(cluster, project: Project, tool: str) -> None:
+    chosen = format_rfc3339(datetime.now(UTC) + timedelta(days=3))
+    project.deploy(tool, project.manifest(annotations={EXPIRATION: chosen}))
+    assert dates(project) == (chosen, chosen)
+
+    project.deploy(tool, project.manifest())
+
+    assert dates(project) == (project.day(14), None)
+    project.edit_quota(clusterLifetimeDays=20)
+    cluster.wait(lambda: project.shows_day(20))
+
+
+def test_a_date_that_was_set_by_hand_stays_until_it_is_removed(cluster, project: Project) -> None:
+    project.apply_shoot()
+    chosen = project.day(3)
+    edit_annotations(project, f"{EXPIRATION}={chosen}")
+    project.deploy("apply", project.manifest(a_worker(maximum=2)))
+    assert dates(project) == (chosen, chosen)
+
+    edit_annotations(project, f"{EXPIRATION}-")
+    assert dates(project) == (project.day(14), None)
+
+    edit_annotations(project, f"{EXPIRATION}={chosen}")
+    project.deploy("replace", project.manifest())
+    assert dates(project) == (project.day(14), None)
+
+    project.edit_quota(clusterLifetimeDays=20)
+    cluster.wait(lambda: project.shows_day(20))
+
+
+def test_a_file_without_a_date_keeps_a_sponsors_extension(cluster, project: Project) -> None:
+    project.apply_shoot()
+    extended = project.day(60)
+    extend = ("annotate", "--overwrite", "shoot/shoot", f"{EXPIRATION}={extended}")
+    assert Hands(cluster, project.sponsor, project.name)(*extend) == ""
+
+    for machines, tool in enumerate(("apply", "server-side", "replace"), start=2):
+        project.deploy(tool, project.manifest(a_worker(maximum=machines)))
+        assert dates(project) == (extended, None), tool
+
+
+def test_a_copy_from_before_a_grant_gets_a_warning_with_both_dates(cluster, project: Project) -> None:
+    project.apply_shoot()
+    saved = restored(project.shoot(), project.name)
+    grant_days(project, 30)
+    cluster.wait(lambda: project.shows_day(44))
+
+    told = project.deploy("apply", saved)
+
+    assert mentions(told, "Warning", project.day(44), project.day(14)), told
+    assert project.shows_day(14)
+
+
+@pytest.mark.parametrize("reason", ["lifetime", "budget"])
+def test_removing_a_chosen_date_gains_no_time_beyond_the_limit(cluster, project: Project, reason: str) -> None:
+    namespace = project.quota_namespace
+    # The earlier creation time shortens the Shoot's life, so losing that annotation would gain time.
+    began = format_rfc3339(datetime.now(UTC) - timedelta(days=5))
+    project.deploy("apply", project.manifest(annotations={CREATION_TIME: began}))
+    if reason == "budget":
+        project.edit_quota(budget=SPENT)
+        cluster.wait(lambda: SPENT_BUDGETS in project.metadata()["annotations"])
+    before = project.metadata()["annotations"]
+    choose = f"{EXPIRATION}={project.day(0.5)}"
+
+    for edits in (
+        (f"{CREATION_TIME}-", f"{SPENT_BUDGETS}-", f"{REGULAR_EXPIRATION}-", f"{CHOSEN_EXPIRATION}-"),
+        (f"{CHOSEN_EXPIRATION}={FAR}", f"{REGULAR_EXPIRATION}={FAR}", f"{SPENT_BUDGETS}={namespace}/trial={FAR}"),
+    ):
+        edit_annotations(project, choose)
+        edit_annotations(project, f"{EXPIRATION}-", *edits)
+        assert project.metadata()["annotations"] == before, edits
+
+    edit_annotations(project, choose)
+    told = project.deploy("replace", project.manifest(annotations={CREATION_TIME: FAR}), status=1)
+    assert mentions(told, began), told
+    project.deploy("replace", project.manifest())
+    assert dates(project) == (before[EXPIRATION], None)

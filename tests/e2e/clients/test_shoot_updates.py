@@ -1,0 +1,211 @@
+"""Everyday updates with kubectl and Helm neither resize nor delete a cluster, and don't get around its limits."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+
+from admission.shoots.lifetimes import path_of
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
+from apis.group import GROUP
+from apis.meta.encoding.codec import decode_json, encode
+from apis.meta.types.times import format_rfc3339
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.environment import Environment
+from tests.helpers.kubernetes.people import Hands
+from tests.helpers.kubernetes.project import PRIVATE, Project, a_project
+from tests.helpers.objects.builders import a_binding, a_quota, a_shoot, a_worker, an_object
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+
+BARE = {"name": "worker"}
+"""A worker group that leaves everything to the limit range."""
+
+UNSIZED = BARE | {"machineType": "small", "volumeType": "gp2", "volumeSize": "10Gi"}
+
+
+@pytest.fixture(scope="module")
+def shared_project(environment: Environment, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
+    with a_project(environment.cluster, tmp_path_factory.mktemp("project")) as created:
+        yield created
+
+
+@pytest.fixture
+def project(shared_project: Project) -> Project:
+    """The shared project, with a new name for the test's Shoot. It may have an earlier test's limit range."""
+    return replace(shared_project, shoot_name=f"shoot-{uuid4().hex[:8]}")
+
+
+@pytest.fixture
+def own_project(cluster: RealCluster, tmp_path: Path) -> Iterator[Project]:
+    with a_project(cluster, tmp_path) as created:
+        yield created
+
+
+def workers(shoot: Object) -> list[Object]:
+    return list(shoot["spec"]["cloud"]["aws"]["workers"])
+
+
+def set_range(
+    project: Project, machines: int, *, machine: str = "small", volume: str = "gp2", size: str = "10Gi", cpu: int = 200
+) -> Object:
+    """Sets the project's limit range, and waits until it applies. Returns the worker group that its defaults give."""
+    limits = [
+        {"type": "Worker", "max": {"machines": str(machines), "cpu": str(cpu)}},
+        {"type": "Machine", "default": {"storage.standard": size, "storage.premium": size}},
+    ]
+    spec = {"defaultMachineType": machine, "defaultVolumeType": volume, "limits": limits}
+    project.cluster.apply(an_object("ShootLimitRange", name="range", namespace=project.name, spec=spec))
+    expected = a_worker(machine=machine, volume=volume, size=size, minimum=machines, maximum=machines)
+    probe = project.manifest(BARE)
+    probe["metadata"]["name"] = "probe"
+
+    def applies() -> bool:
+        done = project.cluster.kubectl("create", "--dry-run=server", "-ojson", "-f-", stdin=encode(probe), check=False)
+        return done.returncode == 0 and workers(decode_json(done.stdout).value) == [expected]
+
+    project.cluster.wait(applies)
+    return expected
+
+
+def hibernated(shoot: Object, *, enabled: bool) -> Object:
+    return shoot | {"spec": shoot["spec"] | {"hibernation": {"enabled": enabled}}}
+
+
+@pytest.mark.parametrize("tool", ["apply", "server-side", "helm"])
+def test_waking_a_shoot_keeps_its_size_after_the_range_was_raised(project: Project, tool: str) -> None:
+    three = set_range(project, 3)
+    project.deploy(tool, hibernated(project.manifest(UNSIZED), enabled=True))
+    set_range(project, 30)
+
+    project.deploy(tool, hibernated(project.manifest(UNSIZED), enabled=False))
+
+    shoot = project.shoot()
+    assert shoot["spec"]["hibernation"] == {"enabled": False}
+    assert workers(shoot) == [three]
+
+
+@pytest.mark.parametrize(
+    ("first", "then"), [("apply", "replace"), ("apply", "server-side"), ("helm-replace", "helm-replace")]
+)
+def test_replacing_a_shoot_keeps_its_types_and_sizes(project: Project, first: str, then: str) -> None:
+    stored = set_range(project, 5, size="100Gi")
+    project.deploy(first, project.manifest(BARE))
+    set_range(project, 1, machine="gpu", volume="io1", size="20Gi")
+
+    project.deploy(then, hibernated(project.manifest(BARE), enabled=True))
+
+    shoot = project.shoot()
+    assert shoot["spec"]["hibernation"] == {"enabled": True}
+    assert workers(shoot) == [stored]
+
+
+@pytest.mark.parametrize("tool", ["apply", "server-side", "helm"])
+def test_a_defaulted_minimum_follows_a_lower_maximum(project: Project, tool: str) -> None:
+    set_range(project, 5)
+    project.deploy(tool, project.manifest(UNSIZED | {"autoScalerMax": 4}))
+
+    told = project.deploy(tool, project.manifest(UNSIZED | {"autoScalerMax": 2}))
+
+    assert workers(project.shoot()) == [a_worker(minimum=2, maximum=2)]
+    assert mentions(told, "Warning", "spec.cloud.aws.workers[0].autoScalerMin", 4, 2), told
+
+
+def test_hibernating_with_apply_keeps_another_clients_group(project: Project) -> None:
+    project.deploy("apply", hibernated(project.manifest(), enabled=False))
+    added = a_worker(name="added")
+    patch = [{"op": "add", "path": "/spec/cloud/aws/workers/-", "value": added}]
+    assert project.as_admin("patch", "shoot", project.shoot_name, "--type=json", "-p", encode(patch).decode()) == ""
+
+    told = project.deploy("apply", hibernated(project.manifest(), enabled=True))
+
+    shoot = project.shoot()
+    assert shoot["spec"]["hibernation"] == {"enabled": True}
+    assert workers(shoot) == [a_worker(), added]
+    assert "warning" not in told.lower()
+
+
+def test_kept_values_must_still_fit_the_limit_range_and_the_quota(own_project: Project) -> None:
+    project = own_project
+    project.deploy("apply", project.manifest(a_worker(maximum=4)))
+
+    def assert_refused(tool: str, group: Object, *facts: object) -> None:
+        told = project.deploy(tool, project.manifest(group), status=1)
+        assert mentions(told, "Forbidden", *facts), told
+
+    set_range(project, 5, cpu=12)
+    limit_range = f"{project.name}/range"
+    assert_refused("replace", BARE | {"machineType": "large"}, limit_range, "cpu", 16)
+    assert_refused("force", BARE | {"autoScalerMin": 6}, limit_range, "machines", 5)
+    assert_refused("replace", a_worker(name="renamed", maximum=6), limit_range, "machines", 5)
+
+    set_range(project, 6)
+    project.edit_quota(metrics={"cpu": "8"})
+    quota = f"{project.quota_namespace}/trial"
+    assert_refused("force", BARE | {"machineType": "large"}, quota, "cpu")
+    assert_refused("replace", BARE | {"autoScalerMin": 5}, quota, "cpu")
+    assert_refused("force", {"name": "renamed"}, quota, "cpu")
+
+    assert workers(project.shoot()) == [a_worker(maximum=4)]
+
+
+def assert_force_is_refused(project: Project, who: Path, obj: Object, field: str) -> None:
+    """Applies an update with --force, and checks that it is forbidden at `field` and that the object survives."""
+    namespace = obj["metadata"]["namespace"]
+    stored = (f"{obj['kind']}.{GROUP}", obj["metadata"]["name"], "-n", namespace)
+    uid = project.cluster.get(*stored)["metadata"]["uid"]
+
+    # If kubectl deleted an object that is in use, it would wait for that object to disappear.
+    told = Hands(project.cluster, who, namespace)("apply", "--force", "--timeout=5s", "-f-", stdin=encode(obj))
+
+    after = project.cluster.get(*stored)["metadata"]
+    assert (after["uid"], after.get("deletionTimestamp")) == (uid, None), told
+    assert mentions(told, "Forbidden"), told
+    assert field in told
+
+
+@pytest.mark.parametrize(("field", "typo"), [("machineType", "smal"), ("volumeType", "gp")])
+def test_force_does_not_delete_a_shoot_with_a_misspelt_type(project: Project, field: str, typo: str) -> None:
+    project.apply_shoot()
+    shoot = project.manifest(a_worker() | {field: typo})
+
+    assert_force_is_refused(project, project.member, shoot, f"workers[0].{field}")
+
+
+@pytest.mark.parametrize(("annotation", "days"), [(EXPIRATION, 30), (CREATION_TIME, -1)])
+def test_force_does_not_delete_a_shoot_with_too_late_a_time(project: Project, annotation: str, days: int) -> None:
+    began, late = (format_rfc3339(datetime.now(UTC) + timedelta(days=offset)) for offset in (-2, days))
+    project.deploy("apply", project.manifest(annotations={CREATION_TIME: began}))
+    shoot = project.manifest(annotations={CREATION_TIME: began} | {annotation: late})
+
+    assert_force_is_refused(project, project.member, shoot, path_of(annotation))
+
+
+@pytest.mark.parametrize("gained", ["missing", "selecting"])
+def test_force_does_not_delete_a_binding_that_gains_an_unusable_quota(project: Project, gained: str) -> None:
+    namespace = project.quota_namespace
+    name = f"gains-{gained}"
+    shoot = a_shoot(project.shoot_name, namespace=project.name, binding=name, binding_kind=PRIVATE)
+    before, after = (
+        a_binding(name=name, namespace=project.name, kind=PRIVATE, quotas=quotas, quota_namespace=namespace)
+        for quotas in (["trial"], ["trial", gained])
+    )
+    selecting = a_quota(name="selecting", namespace=namespace, scope="shared", selects={"team": namespace})
+    project.cluster.apply(selecting, before, shoot)
+
+    # The project's admin can't read the sponsor's quotas, and so would be refused for that reason.
+    assert_force_is_refused(project, project.sponsor, after, "quotas[1]")
+
+
+def test_force_does_not_delete_a_quota_that_gets_a_missing_parent(project: Project) -> None:
+    before, after = (
+        a_quota(name="team", namespace=project.name, scope="shared", selects={"team": project.name}, parent=parent)
+        for parent in (None, f"{project.quota_namespace}/missing")
+    )
+    project.cluster.apply(before)
+
+    assert_force_is_refused(project, project.sponsor, after, "spec.parentRef")
