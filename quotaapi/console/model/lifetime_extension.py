@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime
 
 from admission.shoots.budget_expiration import annotations_of, deadlines_of
-from admission.shoots.lifetimes import end_of_life
+from admission.shoots.lifetimes import end_of_life, expiration_of
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, CREATION_TIME, EXPIRATION
@@ -60,6 +60,12 @@ def has_chosen_date(shoot: Object) -> bool:
     """
     annotations = annotations_of(shoot)
     return EXPIRATION in annotations and annotations.get(CHOSEN_EXPIRATION) == annotations[EXPIRATION]
+
+
+def extension_start(shoot: Object, now: datetime) -> datetime | None:
+    """Returns the time from which an extension counts: a Shoot's expiration, or `now` if the Shoot is overdue."""
+    expires = expiration_of(shoot)
+    return None if expires is None else max(expires, now.replace(microsecond=0))
 
 
 def expiration_on(day: date, expires: datetime, bound: Bound | None) -> datetime:

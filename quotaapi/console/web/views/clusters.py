@@ -23,7 +23,7 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.model.charged import NODE, SERVICE, VOLUME, ChargedObject
 from quotaapi.console.model.headroom import headroom_of
-from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on, has_chosen_date
+from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on, extension_start, has_chosen_date
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.web.models.columns import charged_columns, largest_by
@@ -85,6 +85,7 @@ async def detail(visit: Visit) -> Screen:
     return Screen(
         "cluster",
         cluster=cluster,
+        is_overdue=cluster.expires_before(visit.clock()),
         shoot=shoot,
         workers=[worker for _, worker in workers_of(shoot or {})],
         by_budget=shoot is not None and expires_by_budget(annotations_of(shoot)),
@@ -146,20 +147,22 @@ async def extend(visit: Visit) -> Screen:
     shoot = await visit.named("shoots")
     applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", here[0]))
     expires = expiration_of(shoot)
+    start = extension_start(shoot, visit.clock())
     bounds = bounds_of(shoot, applied)
     binding = [candidate for candidate in bounds if not await visit.may("update", "quotas", *candidate.quota)]
     bound = next(iter(binding), None)
-    possible = expires is not None and not is_terminating(shoot) and (bound is None or bound.latest > expires)
-    if expires is not None and possible and visit.posted:
+    possible = start is not None and not is_terminating(shoot) and (bound is None or bound.latest > start)
+    if start is not None and possible and visit.posted:
         with visit.attempt():
-            await _extend(visit, shoot, _asked(visit.form.get("until", ""), expires, bound))
-    elif expires is not None:
-        usual = end_of_life(expires, _USUAL_DAYS).astimezone(UTC)
+            await _extend(visit, shoot, _asked(visit.form.get("until", ""), start, bound))
+    elif start is not None:
+        usual = end_of_life(start, _USUAL_DAYS).astimezone(UTC)
         visit.form = {"until": min(usual, bound.latest if bound else usual).date().isoformat()}
     return Screen(
         "extend",
         shoot=shoot,
         expires=expires and format_rfc3339(expires),
+        is_overdue=start != expires,
         is_chosen=has_chosen_date(shoot),
         possible=possible,
         bound=bound,

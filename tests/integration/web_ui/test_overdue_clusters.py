@@ -1,0 +1,69 @@
+"""A cluster that became overdue during an outage is shown as such, and an extension really saves it."""
+
+from collections.abc import Iterator
+from datetime import timedelta
+
+import pytest
+
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.meta.types.times import format_rfc3339
+from tests.helpers.facts import mentions
+from tests.helpers.fakes.clock import NOW
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, installed
+from tests.helpers.ui.notices import ERROR, WARNING
+from tests.helpers.ui.reader import Reader
+
+pytestmark = pytest.mark.integration
+
+BACK = NOW + timedelta(days=40)
+MEMBER = "edit@garden-dev"
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    """Has Shoots with a lifetime of 14 days. The one called `early` has a chosen date before that."""
+    directory = tmp_path_factory.mktemp("overdue")
+    clock = SetClock(directory / "clock", NOW)
+    early = a_shoot("early")
+    early["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(NOW + timedelta(days=3))}
+    with installed(directory, program=clock.program()) as installation:
+        installation.have(a_profile(), a_quota(days=14), a_binding(quotas=["quota"]))
+        installation.have(early, a_shoot("form"), a_shoot("plugin"))
+        installation.cluster.server.stop()
+        clock.set(BACK)
+        installation.cluster.server.start()
+        yield installation
+
+
+def date_of(site: Installation, name: str) -> str:
+    return str(site.api("GET", f"namespaces/garden-dev/shoots/{name}").json()["metadata"]["annotations"][EXPIRATION])
+
+
+def test_an_overdue_cluster_is_shown_and_listed(site: Installation, capsys) -> None:
+    Reader(site.url, site.user(MEMBER), "/clusters/garden-dev/early").shows(ERROR, "overdue")
+
+    assert site.plugin(ADMIN, "expiring", "-A", "--days", "1", now=BACK) == 0
+    assert any(mentions(line, "garden-dev/early", "overdue") for line in capsys.readouterr().out.splitlines())
+
+
+def test_the_form_suggests_a_day_in_the_future(site: Installation) -> None:
+    page = Reader(site.url, ADMIN, "/clusters/garden-dev/form/extend")
+
+    page.press("Extend the cluster")
+
+    assert date_of(site, "form") > format_rfc3339(BACK)
+
+
+def test_the_plugin_counts_the_days_from_now(site: Installation) -> None:
+    assert site.plugin(ADMIN, "extend", "garden-dev/plugin", "--days", "2", now=BACK) == 0
+
+    assert date_of(site, "plugin") == format_rfc3339(BACK + timedelta(days=2))
+
+
+def test_a_member_is_not_offered_an_extension_that_has_passed(site: Installation) -> None:
+    member = site.user(MEMBER)
+
+    Reader(site.url, member, "/clusters/garden-dev/early/extend").shows(WARNING, "14 days", "granted")
+    assert site.plugin(member, "extend", "garden-dev/early", now=BACK) == 1
