@@ -106,10 +106,14 @@ async def update(project: Project, client: str, sent: Groups) -> None:
     before = await project.groups()
     has_ranges = bool(project.ranges)
     wanted = {name: expected(before[name], sent[name], has_ranges=has_ranges) for name in before.keys() & sent.keys()}
+    has_new_groups = wanted.keys() != sent.keys()
+    # A strategic patch doesn't show which numbers it omits, so they needn't give way.
+    numbers = [before[name] | sent[name] for name in wanted] if client == "strategic" else wanted.values()
+    is_valid = not has_new_groups and all(group[MIN] <= group[MAX] for group in numbers)
     try:
         await project.send(client, sent)
-    except StatusError:
-        if wanted == before and sent.keys() == before.keys():
+    except StatusError as refusal:
+        if is_valid and (refusal.code != 403 or wanted == before):
             raise
         assert await project.groups() == before
         return
@@ -154,5 +158,6 @@ STEPS = st.one_of(
 
 @given(st.lists(STEPS, min_size=10, max_size=30))
 @example([("range", "one", a_range("gpu", "io1", "20Gi", "max", 8)), ("update", "replace", {"a": {}})])
+@example([("update", "replace", {"a": {MAX: 2}}), ("update", "apply", {"a": {MIN: 5}})])
 def test_an_update_only_changes_the_fields_that_it_gives(steps: Sequence[Step]) -> None:
     asyncio.run(play(steps))

@@ -52,7 +52,7 @@ def revision_of(obj: Object) -> int:
 async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge_returns_with_them(
     tmp_path: Path, own_etcd_url: str
 ) -> None:
-    """A new leader immediately deletes the shoots that expired before its term.
+    """A new leader immediately deletes the shoots that expired before its term, while it was already serving.
 
     A shoot with a finalizer stays, and stays charged.
     """

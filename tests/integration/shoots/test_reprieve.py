@@ -8,13 +8,21 @@ import pytest
 
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339
-from quotaapi.quotaserver.restore_guard import GUARD_SECONDS
 from tests.helpers.clients.api import Api
 from tests.helpers.etcd.filling import expire_leases
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.snapshots import restore_snapshot, save_snapshot
 from tests.helpers.fakes.clock import NOW
-from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot
+from tests.helpers.objects.builders import (
+    a_binding,
+    a_meter,
+    a_metered_claim,
+    a_metered_cluster,
+    a_profile,
+    a_quota,
+    a_request,
+    a_shoot,
+)
 from tests.helpers.server.python_process import python
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.waiting import until
@@ -55,6 +63,18 @@ async def until_gone(api: Api, project: str, name: str) -> None:
     await until(is_gone)
 
 
+async def until_guard_has_ended(api: Api) -> None:
+    """Waits until a meter could reserve quota again. The hour starts then, and the test's clock has stood still."""
+    await api.have(a_meter(), a_metered_cluster(), a_binding(quotas=["quota"]))
+
+    async def may_reserve() -> bool:
+        answer = await api.create(a_metered_claim(), dry_run=True)
+        assert answer.status in (201, 503), answer
+        return answer.status == 201
+
+    await until(may_reserve)
+
+
 async def survivors(api: Api) -> set[str]:
     """Returns the remaining Shoots, once the leader has deleted one that was created with a past date."""
     late = a_shoot("late", namespace="saved")
@@ -90,8 +110,7 @@ async def test_a_snapshot_is_restored_behind_a_running_server(tmp_path: Path, ow
             await until(lambda: "reloading the watch cache" in server.log())
             await until(server.is_ready, in_thread=True)
             await until_expires(api, "forgotten", days=14)
-            # The hour starts after the restore guard, whose timer doesn't follow the test's clock.
-            await asyncio.sleep(GUARD_SECONDS)
+            await until_guard_has_ended(api)
             await assert_time_to_save(api, clock, minutes=60)
 
 

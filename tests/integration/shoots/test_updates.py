@@ -165,6 +165,14 @@ async def test_a_slip_in_the_file_itself_is_invalid(api: Api, send: Client, numb
     assert (answer.status, answer.causes) == (422, [(f"{WORKER}.{MAX}", "FieldValueInvalid")])
 
 
+@pytest.mark.parametrize("patch", [{MIN: 6}, {MAX: 1}])
+async def test_an_earlier_apply_does_not_make_a_later_patch_give_way(api: Api, patch: Object) -> None:
+    await have_defaulted_shoot(api)
+    assert (await client_side_apply(api, a_file(autoScalerMax=4))).status == 200
+
+    assert (await strategic_patch(api, a_file(**patch))).status == 422
+
+
 @pytest.mark.parametrize("recorded", ["{", "[]", '{"spec": {"cloud": {"aws": {"workers": [1, {"name": []}]}}}}'])
 async def test_a_damaged_record_of_the_applied_file_is_ignored(api: Api, recorded: str) -> None:
     await have_defaulted_shoot(api)

@@ -362,3 +362,16 @@ def test_an_operator_gives_a_quota_a_parent_and_removes_it(site, home, team) -> 
 
         (quota,) = items(site, team, "quotas")
         assert (quota["spec"].get("parentRef", {}), quota["spec"]["metrics"]) == (parent, metrics)
+
+
+def test_a_missing_parent_is_explained_at_its_field(site, home, team) -> None:
+    site.have(
+        a_quota(name="existing", namespace=home, scope="shared", selects={"team": team}),
+        a_quota(name="orphan", namespace=team, scope="shared", selects={"team": team}),
+    )
+    page = Reader(site.url, site.user(OPERATOR), f"/quotas/{team}/orphan/edit")
+
+    page.fill({"Parent quota": f"{home}/missing"})
+    page.press("Save")
+
+    assert mentions(page.error_at("Parent quota"), f"{home}/missing", "shared")

@@ -181,6 +181,13 @@ async def test_defaults_come_from_ranges_and_classes_from_the_profile(lookups: F
     assert attributes.obj == shoot_with(a_worker(volumeSize="30Gi"))
 
 
+async def test_a_group_without_volume_fields_keeps_its_other_values(lookups: FakeLookups) -> None:
+    stored = shoot_with(a_worker(volumeType=None, volumeSize=None), provider="openstack")
+    attributes = updating(shoot_with({"name": "cpu-worker"}, provider="openstack"), stored)
+    await limited(lookups).admit(attributes)
+    assert attributes.obj == stored
+
+
 async def test_a_terminating_shoot_gets_no_defaults(lookups: FakeLookups) -> None:
     lookups.ranges = [a_range("a", defaultMachineType="m4.large")]
     shoot = deleting(shoot_with(a_worker(name="new", machineType=None)))
