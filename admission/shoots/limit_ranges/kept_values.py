@@ -30,7 +30,6 @@ def keep_values(shoot: Object, old: Object, manifest: Object, *, has_ranges: boo
     `manifest` is the file that was applied last, or an empty dict. Neither it nor `shoot` has to be valid.
     Returns a warning for each kept number of machines that had to give way.
     """
-    volume = () if provider_of(old) in OWN_VOLUMES else ("volumeType", "volumeSize")
     stored = _groups(old)
     written = _groups(manifest)
     warnings = []
@@ -38,7 +37,7 @@ def keep_values(shoot: Object, old: Object, manifest: Object, *, has_ranges: boo
         name = text_at(worker, "name")
         if (before := stored.get(name)) is None:
             continue
-        omitted = [field for field in ("machineType", *volume, _MIN, _MAX) if worker.get(field) is None]
+        omitted = omitted_fields(worker, old)
         worker.update({field: before[field] for field in omitted})
         if not _is_contradictory(worker):
             continue
@@ -47,6 +46,12 @@ def keep_values(shoot: Object, old: Object, manifest: Object, *, has_ranges: boo
             worker[field] = worker[other]
             warnings.append(f"{path}.{field}: changes from {before[field]} to {worker[field]}, to match {other}")
     return warnings
+
+
+def omitted_fields(worker: Object, old: Object) -> list[str]:
+    """Returns the required fields that a worker group lacks in an update of the shoot `old`."""
+    volume = () if provider_of(old) in OWN_VOLUMES else ("volumeType", "volumeSize")
+    return [field for field in ("machineType", *volume, _MIN, _MAX) if worker.get(field) is None]
 
 
 def _groups(shoot: Object) -> dict[str, Object]:

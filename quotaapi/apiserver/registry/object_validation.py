@@ -1,6 +1,6 @@
 """Validates whole objects. An invalid object is refused with a single 422 error that lists every problem."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import islice
 
 from apis.meta import errors, field_errors
@@ -35,11 +35,13 @@ def check(
     *,
     schema_errors: list[FieldError],
     defaulted: Mapping[str, str],
+    left_to_defaults: Container[str] = (),
 ) -> None:
     """Fully validates a new or updated object, and raises a 422 error if it is invalid.
 
     `old` is None for a new object. `defaulted` describes the fields that admission filled in, so that an
-    error can explain a value that the client never sent.
+    error can explain a value that the client never sent. If all errors are about fields in `left_to_defaults`,
+    the status is 403 instead.
     """
     found = _identity_errors(resource, new, old) + schema_errors
     if not any(error.type is ErrorType.TYPE_INVALID for error in schema_errors):
@@ -48,8 +50,12 @@ def check(
         found += resource.rules(new, old)
         found += _case_variant_errors(resource, new, old)
         found += applied_null_errors(resource, new, old)
-    if found:
-        _refuse(resource, new, field_errors.explain_defaults(found, defaulted))
+    if not found:
+        return
+    explained = field_errors.explain_defaults(found, defaulted)
+    if all(error.field in left_to_defaults for error in found):
+        raise errors.forbidden_values(resource, new["metadata"]["name"], explained)
+    _refuse(resource, new, explained)
 
 
 def _identity_errors(resource: Resource, new: Object, old: Object | None) -> list[FieldError]:

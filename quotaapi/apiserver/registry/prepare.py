@@ -57,7 +57,14 @@ def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> No
     schema_errors = schema_errors + _too_large(resource, len(content), old)
     if old is not None:
         metadata.advance_generation(new, old)
-    object_validation.check(resource, new, old, schema_errors=schema_errors, defaulted=attributes.defaulted)
+    object_validation.check(
+        resource,
+        new,
+        old,
+        schema_errors=schema_errors,
+        defaulted=attributes.defaulted,
+        left_to_defaults=attributes.left_to_defaults,
+    )
     attributes.warnings.extend(resource.warnings(new, old))
     old_metadata = None if old is None else old["metadata"]
     attributes.warnings.extend(metadata.finalizer_warnings(new["metadata"], old_metadata))

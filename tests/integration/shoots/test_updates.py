@@ -256,6 +256,35 @@ async def test_an_update_is_forbidden_with_the_causes_of_the_invalid_create(
     assert cause[0] in updated.message
 
 
+@pytest.mark.parametrize(
+    ("fields", "field", "status"),
+    [
+        ({"volumeType": "gp"}, "volumeSize", 403),
+        ({MIN: 2}, MAX, 403),
+        ({MIN: 2, MAX: 1}, MAX, 422),
+        ({MIN: 2, "volumeSize": "1"}, MAX, 422),
+    ],
+)
+async def test_a_new_group_whose_defaults_fail_is_forbidden(api: Api, fields: Object, field: str, status: int) -> None:
+    await have_defaulted_shoot(api)
+    groups = [{"name": "new", **fields}, STORED]
+
+    updated = await replace(api, a_shoot(workers=groups))
+    created = await api.create(a_shoot("other", workers=groups))
+
+    assert (updated.status, created.status) == (status, 422)
+    assert updated.causes == created.causes
+    assert f"{WORKER}.{field}" in dict(updated.causes)
+
+
+async def test_an_unknown_volume_type_is_named_as_the_reason_for_a_missing_size(api: Api) -> None:
+    await have_defaulted_shoot(api)
+
+    (warning,) = (await replace(api, a_shoot(workers=[{"name": "new", "volumeType": "gp"}]))).warnings
+
+    assert mentions(warning, f"{WORKER}.volumeSize", "gp", "CloudProfile")
+
+
 async def test_dropping_a_members_restriction_is_forbidden(api: Api) -> None:
     await api.have(a_metered_cluster("west", namespaces=["a"]))
     headers = {"Content-Type": "application/merge-patch+json"}
