@@ -30,6 +30,7 @@ def keep_values(shoot: Object, old: Object, manifest: Object, *, has_ranges: boo
     `manifest` is the file that was applied last, or an empty dict. Neither it nor `shoot` has to be valid.
     Returns a warning for each kept number of machines that had to give way.
     """
+    required = required_fields(old)
     stored = _groups(old)
     written = _groups(manifest)
     warnings = []
@@ -37,7 +38,7 @@ def keep_values(shoot: Object, old: Object, manifest: Object, *, has_ranges: boo
         name = text_at(worker, "name")
         if (before := stored.get(name)) is None:
             continue
-        omitted = omitted_fields(worker, old)
+        omitted = [field for field in required if worker.get(field) is None]
         worker.update({field: before[field] for field in omitted})
         if not _is_contradictory(worker):
             continue
@@ -48,10 +49,10 @@ def keep_values(shoot: Object, old: Object, manifest: Object, *, has_ranges: boo
     return warnings
 
 
-def omitted_fields(worker: Object, old: Object) -> list[str]:
-    """Returns the required fields that a worker group lacks in an update of the shoot `old`."""
-    volume = () if provider_of(old) in OWN_VOLUMES else ("volumeType", "volumeSize")
-    return [field for field in ("machineType", *volume, _MIN, _MAX) if worker.get(field) is None]
+def required_fields(shoot: Object) -> tuple[str, ...]:
+    """Returns the fields that each of a shoot's worker groups must have, apart from its name."""
+    volume = () if provider_of(shoot) in OWN_VOLUMES else ("volumeType", "volumeSize")
+    return ("machineType", *volume, _MIN, _MAX)
 
 
 def _groups(shoot: Object) -> dict[str, Object]:

@@ -1,5 +1,8 @@
 """The LimitRanger plugin applies the defaults and bounds of ShootLimitRanges."""
 
+import asyncio
+from functools import partial
+
 import pytest
 
 from admission.plugins.gardener.limit_ranger import LimitRanger
@@ -15,6 +18,7 @@ from tests.helpers.objects.admission_examples import (
     shoot_with,
     updating,
 )
+from tests.helpers.pace import times_longer
 from tests.helpers.status_errors import raises_status
 
 UNKNOWN_MACHINE_TYPE = [("spec.cloud.aws.workers[0].machineType", "FieldValueNotSupported")]
@@ -186,6 +190,31 @@ async def test_a_group_without_volume_fields_keeps_its_other_values(lookups: Fak
     attributes = updating(shoot_with({"name": "cpu-worker"}, provider="openstack"), stored)
     await limited(lookups).admit(attributes)
     assert attributes.obj == stored
+
+
+def test_an_update_takes_linear_time_with_many_groups_and_unknown_fields(lookups: FakeLookups) -> None:
+    lookups.ranges = [a_range("a", defaultMachineType="m4.large")]
+
+    def admit(groups: int) -> None:
+        old = shoot_with(*(a_worker(f"old-{number}") for number in range(groups)))
+        added = (a_worker(f"new-{number}", volumeType="unknown", volumeSize=None) for number in range(groups))
+        new = shoot_with(*old["spec"]["cloud"]["aws"]["workers"], *added)
+        for shoot in (old, new):
+            shoot["spec"]["cloud"] |= {f"field{number}": 0 for number in range(20 * groups)}
+        asyncio.run(limited(lookups).admit(updating(new, old)))
+
+    assert times_longer(partial(admit, 500), partial(admit, 50)) < 30
+
+
+@pytest.mark.parametrize(("provider", "profile"), [("openstack", "openstack"), ("aws", "missing")])
+async def test_a_volume_type_is_not_blamed_without_reason(lookups: FakeLookups, provider: str, profile: str) -> None:
+    """On OpenStack, a group needs no volume size. And a missing CloudProfile says nothing about the type."""
+    lookups.ranges = [a_range("a", defaultMachineType="m4.large")]
+    shoot = shoot_with(a_worker(volumeType="fast", volumeSize=None), provider=provider)
+    shoot["spec"]["cloud"]["profile"] = profile
+    attributes = creating(shoot)
+    await limited(lookups).admit(attributes)
+    assert attributes.warnings == []
 
 
 async def test_a_terminating_shoot_gets_no_defaults(lookups: FakeLookups) -> None:
