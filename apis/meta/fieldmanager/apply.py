@@ -203,20 +203,26 @@ def _pruned(kind: ObjectType, merged: Object, *, last: FieldSet, applied: FieldS
     return result
 
 
+def last_applied(obj: Object) -> Object:
+    """Returns the manifest in an object's last-applied annotation, or an empty dict if it is missing or malformed."""
+    text = (obj["metadata"].get("annotations") or {}).get(LAST_APPLIED)
+    if not text:
+        return {}
+    try:
+        manifest = codec.decode_json(text.encode()).value
+    except codec.DecodeError:
+        return {}
+    return manifest if isinstance(manifest, dict) else {}
+
+
 def _last_applied_fields(live: Object, kind: ObjectType, api_version: str) -> FieldSet:
     """Returns the fields that the last client-side apply set, except those that have changed since.
 
     The fields are read from the last-applied annotation. kubectl's server-side apply may take them over
     without a conflict. The result is empty if the annotation is missing or invalid.
     """
-    text = (live["metadata"].get("annotations") or {}).get(LAST_APPLIED)
-    if not text:
-        return {}
-    try:
-        last = codec.decode_json(text.encode()).value
-    except codec.DecodeError:
-        return {}
-    if not isinstance(last, dict) or last.get("apiVersion") != api_version:
+    last = last_applied(live)
+    if last.get("apiVersion") != api_version:
         return {}
     problems: list[str] = []
     kind.validate(last, "", problems)

@@ -4,9 +4,8 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import islice
 
 from apis.meta import errors, field_errors
-from apis.meta.encoding import codec
 from apis.meta.field_errors import ErrorType, FieldError
-from apis.meta.fieldmanager.apply import LAST_APPLIED
+from apis.meta.fieldmanager.apply import LAST_APPLIED, last_applied
 from apis.meta.resource import Resource
 from apis.meta.schema.object_meta import validate_object_meta
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
@@ -104,11 +103,7 @@ def applied_null_errors(resource: Resource, new: Object, old: Object | None) -> 
     text = _manifest(new)
     if "null" not in text or (old is not None and text == _manifest(old)):
         return []
-    try:
-        manifest = codec.decode_json(text.encode()).value
-    except codec.DecodeError:
-        return []
-    spec = manifest.get("spec") if isinstance(manifest, dict) else None
+    spec = last_applied(new).get("spec")
     found = _null_amounts(resource.schema.declaration.fields.get("spec"), spec, "spec")
     return list(islice(found, field_errors.MAX_ERRORS))
 
