@@ -9,7 +9,7 @@ from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.lifetimes import end_of_life, expiration_of
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
-from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, CREATION_TIME, EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
@@ -51,15 +51,6 @@ def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
         if binding in bindings_of(applied_quota) and (days := applied_quota["status"].get("clusterLifetimeDays"))
     ]
     return sorted([*budgets, *lifetimes], key=lambda bound: bound.latest)
-
-
-def has_chosen_date(shoot: Object) -> bool:
-    """Returns whether a Shoot expires on a date that a user chose.
-
-    It doesn't if a budget's deadline or a shorter lifetime ends before that date.
-    """
-    annotations = annotations_of(shoot)
-    return EXPIRATION in annotations and annotations.get(CHOSEN_EXPIRATION) == annotations[EXPIRATION]
 
 
 def extension_start(shoot: Object, now: datetime) -> datetime | None:

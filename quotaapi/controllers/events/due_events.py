@@ -16,8 +16,9 @@ from typing import Final
 
 from admission.quota.model.near_limit import reached_budgets
 from admission.shoots.budget_expiration import annotations_of, deadlines_of, expires_by_budget
+from admission.shoots.lifetimes import has_chosen_date
 from apis.garden.v1beta1.common.fields import NEAR_LIMIT
-from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.quotas.quotarequest_conditions import GRANTED, PENDING
@@ -117,7 +118,7 @@ def expiration_notice(shoot: Object, now: datetime) -> ClusterEvent | None:
     happened = expires - timedelta(hours=hours)
     span = "1 hour" if hours == 1 else f"{hours} hours"
     unless = f"the annotation {EXPIRATION} is set to a later time"
-    if annotations.get(CHOSEN_EXPIRATION) != annotations[EXPIRATION]:
+    if not has_chosen_date(shoot):
         unless = "its lifetime is raised, more days are granted, or the quota's owner extends it"
     if budget := _spent_budget(shoot):
         unless = f"{budget}, which is spent, renews or is raised by then"

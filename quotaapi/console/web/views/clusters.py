@@ -9,7 +9,7 @@ from typing import Final, cast
 from aiohttp import web
 
 from admission.shoots.budget_expiration import annotations_of, expires_by_budget
-from admission.shoots.lifetimes import end_of_life, expiration_of
+from admission.shoots.lifetimes import end_of_life, expiration_of, has_chosen_date
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
@@ -23,7 +23,7 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, path_of
 from quotaapi.console.model.charged import NODE, SERVICE, VOLUME, ChargedObject
 from quotaapi.console.model.headroom import headroom_of
-from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on, extension_start, has_chosen_date
+from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on, extension_start
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.web.models.columns import charged_columns, largest_by
