@@ -1,7 +1,7 @@
 """Runs the server's controllers in the test process, either one pass at a time or continuously as on the leader."""
 
 from collections.abc import Callable, Coroutine, Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, TypeVar
 from unittest.mock import NonCallableMock
 
@@ -10,7 +10,9 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.controllers.runtime.context import ControllerContext, WriteRunner
 from quotaapi.controllers.runtime.controller import Controller, for_each
+from quotaapi.controllers.shoots.expiration import shoot_expiration
 from quotaapi.kube.controller_loop import Again
+from quotaapi.kube.events import EventRecorder
 from tests.helpers.background import run_during_test
 from tests.helpers.waiting import idle
 
@@ -41,6 +43,11 @@ def context_of(
         run_write=run_write,
         clock=clock or options.clock,
     )
+
+
+def steady_expiration(context: ControllerContext, recorder: EventRecorder | None) -> Controller:
+    """Returns the controller that deletes expired Shoots, on a server that has never been away."""
+    return shoot_expiration(context, recorder, lambda: timedelta.max, timedelta(days=1))
 
 
 async def reconcile_all(

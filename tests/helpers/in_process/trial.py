@@ -65,7 +65,7 @@ class Trial:
         await self.stop_leader()
         context = self._context
         registry = self.world.registry
-        controllers = [shoot_expiration(context, None, lambda: self.world.now - self._back)]
+        controllers = [shoot_expiration(context, None, lambda: self.world.now - self._back, GRACE_DAYS * _DAY)]
         if not only_deletes:
             controllers += (
                 namespace_selection(context, registry.resolver, registry.namespaces),

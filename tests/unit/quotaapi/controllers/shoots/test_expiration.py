@@ -15,13 +15,12 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import InconsistentRecord
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import DeleteOptions
-from quotaapi.controllers.shoots.expiration import shoot_expiration
 from quotaapi.controllers.shoots.shoot_updates import LIFETIME_USER
 from quotaapi.kube import events as event_recorder
 from quotaapi.kube.controller_loop import Again
 from quotaapi.kube.events import FULL_QUEUE_SECONDS, EventRecorder
 from tests.helpers.fakes.event_sink import EventSink
-from tests.helpers.in_process.controllers import context_of, reconcile_all, start
+from tests.helpers.in_process.controllers import context_of, reconcile_all, start, steady_expiration
 from tests.helpers.in_process.registry_rig import NAMESPACE, Rig
 from tests.helpers.objects.builders import a_shoot
 from tests.helpers.waiting import until
@@ -48,7 +47,7 @@ async def shoots(**expirations: str | None) -> Rig:
 
 async def run_round(rig: Rig, recorder: EventRecorder | None = None) -> dict[str, Again]:
     context = context_of({"shoots": rig.store}, clock=lambda: NOW)
-    return await reconcile_all(shoot_expiration, context, recorder)
+    return await reconcile_all(steady_expiration, context, recorder)
 
 
 async def test_only_expired_shoots_are_deleted(counted) -> None:
@@ -158,6 +157,6 @@ async def test_a_deletion_that_hangs_or_fails_holds_up_no_other() -> None:
     webhooks: list[Any] = [hangs, fails]
     rig.before_write = lambda: webhooks.pop(0)() if webhooks else asyncio.sleep(0)
 
-    await start(shoot_expiration, context_of({"shoots": rig.store}, clock=lambda: NOW), None)
+    await start(steady_expiration, context_of({"shoots": rig.store}, clock=lambda: NOW), None)
 
     await until(lambda: list(rig.objects) == ["a"])
