@@ -67,3 +67,11 @@ def test_a_member_is_not_offered_an_extension_that_has_passed(site: Installation
 
     Reader(site.url, member, "/clusters/garden-dev/early/extend").shows(WARNING, "14 days", "granted")
     assert site.plugin(member, "extend", "garden-dev/early", now=BACK) == 1
+
+
+def test_the_plugin_does_not_say_that_an_overdue_cluster_expires_later(site: Installation, capsys) -> None:
+    day = (BACK - timedelta(days=2)).date().isoformat()
+
+    assert site.plugin(ADMIN, "extend", "garden-dev/early", "--until", day, now=BACK) == 1
+
+    assert mentions(capsys.readouterr().err, "--until", "past")
