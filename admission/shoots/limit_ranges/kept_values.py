@@ -4,8 +4,8 @@ A manifest that relies on a ShootLimitRange's defaults omits those fields in eve
 defaulted again, editing the range would resize running clusters. So defaults are only for new groups, as in Gardener.
 
 A kept autoScalerMin or autoScalerMax can contradict the other one, which the user has just changed. It then gives way,
-because the user never asked for it. That is harder to see in a patch, which the server merges with the stored shoot,
-so that no field is missing. An unchanged number therefore also counts as kept in two cases:
+because the user never asked for it. A patch hides which number was omitted, because the server first merges it with
+the stored shoot. An unchanged number therefore also counts as kept in two cases:
 
 * The change comes from an applied manifest that omits the number.
 * The number is a minimum that equalled the maximum, in a namespace with a range. That is what the default looks like,

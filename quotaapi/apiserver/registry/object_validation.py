@@ -1,4 +1,4 @@
-"""Validates whole objects. An invalid object is refused with a single 422 error that lists every problem."""
+"""Validates whole objects. An invalid object is refused with a single error that lists every problem."""
 
 from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import islice

@@ -43,7 +43,7 @@ def before_admission(attributes: WriteAttributes) -> SchemaFindings:
 def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> None:
     """Applies defaults and validates the object after mutating admission.
 
-    Raises a 422 error that lists every problem.
+    Raises a StatusError that lists every problem.
     """
     resource = attributes.resource
     new = attributes.obj
