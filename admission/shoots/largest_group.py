@@ -8,7 +8,7 @@ The estimate can be wrong, because it ignores ShootLimitRanges and changes in th
 rolling updates (`maxSurge`). The answer is then found by binary search.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator
 
 from admission.quota.ledgers.balances import Balances
 from admission.quota.model.usage import Usage
@@ -60,11 +60,9 @@ class ReviewedShoot:
     """A shoot in a QuotaReview, with all the state that is needed to decide whether it would be admitted.
 
     `allowed` is true if the shoot would be admitted as it is. `bounds` checks the namespace's
-    ShootLimitRanges, and is None if there are none.
-
-    The keys of `follows` are the indexes of the worker groups that omit autoScalerMin. When another autoScalerMax is
-    tried for such a group, autoScalerMin follows it, up to the value in `follows`. That is the stored minimum of an
-    existing group, and MAX_MACHINES for a new one.
+    ShootLimitRanges, and is None if there are none. `follows` contains the indexes of the new worker groups that
+    omit autoScalerMin. When another autoScalerMax is tried for such a group, autoScalerMin is set to
+    the same number.
     """
 
     shoot: Object
@@ -74,7 +72,7 @@ class ReviewedShoot:
     balances: Balances
     judgement: Judgement
     bounds: ShootBounds | None
-    follows: Mapping[int, int]
+    follows: Collection[int]
 
 
 class WorkerGroup:
@@ -83,14 +81,14 @@ class WorkerGroup:
     def __init__(self, reviewed: ReviewedShoot, index: int) -> None:
         self._reviewed = reviewed
         self._index = index
-        self._follows_up_to = reviewed.follows.get(index)
+        self._follows = index in reviewed.follows
         pool = demand_of(reviewed.shoot).pools[index]
         self.name = pool.name
         self._machines = pool.maximum
-        self._least = pool.minimum if self._follows_up_to is None else 0
+        self._least = 0 if self._follows else pool.minimum
         # The search only asks whether there are too many machines. So it ignores the limits that are violated
         # by having too few: minimums, and also ratios if autoScalerMin grows with autoScalerMax.
-        helped = ("min", "maxLimitRequestRatio") if self._follows_up_to == MAX_MACHINES else ("min",)
+        helped = ("min", "maxLimitRequestRatio") if self._follows else ("min",)
         self._upper_bounds = reviewed.bounds and reviewed.bounds.without(*helped)
 
     def largest(self) -> Iterator[int | None]:
@@ -113,7 +111,7 @@ class WorkerGroup:
         cloud = spec["cloud"]
         provider = provider_of(cloud)
         workers = [*cloud[provider]["workers"]]
-        given = {} if self._follows_up_to is None else {"autoScalerMin": min(machines, self._follows_up_to)}
+        given = {"autoScalerMin": machines} if self._follows else {}
         workers[self._index] = {**workers[self._index], **given, "autoScalerMax": machines}
         section = {**cloud[provider], "workers": workers}
         return {**shoot, "spec": {**spec, "cloud": {**cloud, provider: section}}}

@@ -1,10 +1,12 @@
-"""A running cluster only changes as its user asks, whatever happens to the limit ranges of its namespace."""
+"""A running cluster only changes as its user asks, whatever happens to the limit ranges of its namespace.
+
+A model of the rules in docs/gardener/reference.md predicts the result of every update, including each refusal.
+"""
 
 import asyncio
 from collections.abc import Sequence
-from copy import deepcopy
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -17,6 +19,7 @@ from apis.meta.encoding.codec import Decoded, encode
 from apis.meta.errors import StatusError
 from apis.meta.patch.patches import parse_merge_patch
 from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.apiserver.registry.store import Store
@@ -43,32 +46,64 @@ Step = tuple[Any, ...]
 Groups = dict[str, Object]
 
 
+class Range(NamedTuple):
+    """A limit range with default types and a default size. Its `setting`, such as `max`, is `machines` per group."""
+
+    machine: str
+    volume: str
+    size: str
+    setting: str
+    machines: int
+
+    def spec(self) -> Object:
+        sizes = {"type": "Machine", "default": {f"storage.{VOLUMES[self.volume]}": self.size}}
+        limits = [sizes, {"type": "Worker", self.setting: {"machines": str(self.machines)}}]
+        return {"defaultMachineType": self.machine, "defaultVolumeType": self.volume, "limits": limits}
+
+
+class Refusal(NamedTuple):
+    """A status code, and the reasons of its causes. A limit range's refusal has no causes."""
+
+    code: int
+    reasons: set[str]
+
+
 class Project:
     """A project with one Shoot, whose updates pass LimitRanger and quota admission."""
 
     def __init__(self, world: World) -> None:
         self.world = world
-        self.ranges: set[str] = set()
+        self.ranges: dict[str, Range] = {}
         context = world.leader()
         newest = NewestRecords(context.reader, context.transactor)
         plugin = LimitRanger(newest, newest, newest)
         chain = Chain([plugin], [plugin])
         self._shoots = Store(replace(context.stores["shoots"].options, mutate=chain.mutate, validate=chain.validate))
 
-    async def set_range(self, name: str, spec: Object | None) -> None:
+    async def set_range(self, name: str, limit_range: Range | None) -> None:
         if name in self.ranges:
             await self.world.delete("shootlimitranges", PROJECT, name)
-            self.ranges.remove(name)
-        if spec is not None:
-            await self.world.have(an_object("ShootLimitRange", name=name, namespace=PROJECT, spec=deepcopy(spec)))
-            self.ranges.add(name)
+            del self.ranges[name]
+        if limit_range is not None:
+            await self.world.have(an_object("ShootLimitRange", name=name, namespace=PROJECT, spec=limit_range.spec()))
+            self.ranges[name] = limit_range
         await self.world.registry.reader.current_version()
 
-    async def groups(self) -> Groups:
-        shoot = (await self._shoots.get(PROJECT, "shoot")).object()
-        return {worker["name"]: worker for _, worker in workers_of(shoot)}
+    async def shoot(self) -> Object:
+        return (await self._shoots.get(PROJECT, "shoot")).object()
 
-    async def send(self, client: str, groups: Groups) -> None:
+    async def groups(self) -> Groups:
+        return {worker["name"]: worker for _, worker in workers_of(await self.shoot())}
+
+    async def send(self, client: str, groups: Groups) -> Refusal | None:
+        try:
+            await self._send(client, groups)
+        except StatusError as error:
+            reasons = {cause["reason"] for cause in (error.details or {}).get("causes", ())}
+            return Refusal(error.code, reasons - {"Objection"})  # Those causes only point out defaults.
+        return None
+
+    async def _send(self, client: str, groups: Groups) -> None:
         file = a_shoot(workers=[{"name": name, **fields} for name, fields in groups.items()])
         target = (USER, PROJECT, "shoot")
         if client == "apply":
@@ -83,42 +118,93 @@ class Project:
             await self._shoots.patch(*target, patch.apply, WriteOptions())
 
     async def assert_usage_is_exact(self) -> None:
-        groups = (await self.groups()).values()
-        cpus = sum(int(MACHINES[group["machineType"]]["cpu"]) * group[MAX] for group in groups)
+        cpus = cpus_of(await self.groups())
         quota = await self.world.registry.served["quotas"].get("garden-trial", "quota")
         assert quota.object()["status"]["used"]["cpu"] == str(cpus)
         assert cpus <= MAX_CPUS
 
 
-def expected(before: Object, sent: Object, *, has_ranges: bool) -> Object:
-    """Returns an existing group after an update, by the rules in docs/gardener/reference.md."""
-    group = before | sent
-    if group[MIN] > group[MAX]:
-        looks_defaulted = has_ranges and group[MIN] == before[MIN] == before[MAX]
-        if MAX not in sent:
-            group[MAX] = group[MIN]
-        elif MIN not in sent or looks_defaulted:
-            group[MIN] = group[MAX]
-    return group
+def cpus_of(groups: Groups) -> int:
+    return sum(int(MACHINES[group["machineType"]]["cpu"]) * int(group[MAX]) for group in groups.values())
+
+
+def machines(ranges: Sequence[Range], setting: str) -> list[int]:
+    return [limit_range.machines for limit_range in ranges if limit_range.setting == setting]
+
+
+def defaults(sent: Object, ranges: Sequence[Range]) -> Object:
+    """Returns the defaults for a new group. The ranges are sorted by name."""
+    if not ranges:
+        return {}
+    volume = sent.get("volumeType", ranges[0].volume)
+    maximums = machines(ranges, "default") + sorted(machines(ranges, "max"))
+    minimums = machines(ranges, "defaultRequest") + maximums + sorted(machines(ranges, "min"), reverse=True)
+    choices: Object = {
+        "machineType": [ranges[0].machine],
+        "volumeType": [volume],
+        "volumeSize": [limit_range.size for limit_range in ranges if limit_range.volume == volume],
+        MIN: [sent[MAX]] if MAX in sent else minimums,
+        MAX: maximums,
+    }
+    return {field: values[0] for field, values in choices.items() if values}
+
+
+def unsent_groups(shoot: Object, client: str) -> Groups:
+    """Returns the groups that stay even if `client` omits them."""
+    groups = {worker["name"]: worker for _, worker in workers_of(shoot)}
+    if client != "apply":
+        return groups if client == "strategic" else {}
+    owners: dict[str, set[str]] = {name: set() for name in groups}
+    for entry in shoot["metadata"].get("managedFields", ()):
+        owned = dict_at(entry, "fieldsV1", "f:spec", "f:cloud", "f:aws", "f:workers")
+        for name in groups:
+            if "." in owned.get(f'k:{{"name":"{name}"}}', ()):
+                owners[name].add(entry["manager"])
+    return {name: group for name, group in groups.items() if owners[name] != {"flux"}}
+
+
+def validation_refusal(before: Groups, sent: Groups, wanted: Groups, *, has_ranges: bool) -> Refusal | None:
+    """Predicts a 422 if the file alone is at fault, and a 403 if a default or a stored number is involved."""
+    faults = []
+    for name, fields in sent.items():
+        group = wanted[name]
+        if FIELDS.keys() - group.keys():
+            faults.append((403 if has_ranges else 422, "FieldValueRequired"))
+        if MAX in group and group.get(MIN, 0) > group[MAX]:
+            stored = before.get(name, {})
+            are_both_new = all(field in fields and fields[field] != stored.get(field) for field in (MIN, MAX))
+            faults.append((422 if are_both_new else 403, "FieldValueInvalid"))
+    return Refusal(max(code for code, _ in faults), {reason for _, reason in faults}) if faults else None
+
+
+def limit_refusal(before: Groups, wanted: Groups, ranges: Sequence[Range]) -> Refusal | None:
+    """Predicts the refusal of a valid Shoot by a limit range, or else by the quota."""
+    for name, group in wanted.items():
+        old = before.get(name)
+        if old is None and any(before[gone] | {"name": name} == group for gone in before.keys() - wanted.keys()):
+            continue  # The group was only renamed.
+        if any(group[MAX] > most for most in machines(ranges, "max")) and (not old or group[MAX] > old[MAX]):
+            return Refusal(403, set())
+        if any(group[MIN] < least for least in machines(ranges, "min")) and (not old or group[MIN] < old[MIN]):
+            return Refusal(403, set())
+    return Refusal(403, {"QuotaExceeded"}) if cpus_of(wanted) > MAX_CPUS else None
 
 
 async def update(project: Project, client: str, sent: Groups) -> None:
     before = await project.groups()
-    has_ranges = bool(project.ranges)
-    wanted = {name: expected(before[name], sent[name], has_ranges=has_ranges) for name in before.keys() & sent.keys()}
-    has_new_groups = wanted.keys() != sent.keys()
-    # A strategic patch doesn't show which numbers it omits, so they needn't give way.
-    numbers = [before[name] | sent[name] for name in wanted] if client == "strategic" else wanted.values()
-    is_valid = not has_new_groups and all(group[MIN] <= group[MAX] for group in numbers)
-    try:
-        await project.send(client, sent)
-    except StatusError as refusal:
-        if is_valid and (refusal.code != 403 or wanted == before):
-            raise
-        assert await project.groups() == before
-        return
-    after = await project.groups()
-    assert {name: after[name] for name in wanted} == wanted
+    ranges = [project.ranges[name] for name in sorted(project.ranges)]
+    wanted = unsent_groups(await project.shoot(), client)
+    for name, fields in sent.items():
+        omitted = before.get(name) or defaults(fields, ranges)
+        wanted[name] = {"name": name} | omitted | fields
+    refusal = validation_refusal(before, sent, wanted, has_ranges=bool(ranges)) or limit_refusal(before, wanted, ranges)
+
+    assert await project.send(client, sent) == refusal
+    assert await project.groups() == (before if refusal else wanted)
+
+    stored = await project.shoot()
+    assert await project.send(client, sent) == refusal
+    assert await project.shoot() == stored
 
 
 async def play(steps: Sequence[Step]) -> None:
@@ -129,17 +215,11 @@ async def play(steps: Sequence[Step]) -> None:
         project = Project(world)
         for step in steps:
             match step:
-                case "range", name, spec:
-                    await project.set_range(name, spec)
+                case "range", name, limit_range:
+                    await project.set_range(name, limit_range)
                 case "update", client, sent:
                     await update(project, client, sent)
             await project.assert_usage_is_exact()
-
-
-def a_range(machine: str, volume: str, size: str, setting: str, machines: int) -> Object:
-    sizes = {"type": "Machine", "default": {f"storage.{VOLUMES[volume]}": size}}
-    limits = [sizes, {"type": "Worker", setting: {"machines": str(machines)}}]
-    return {"defaultMachineType": machine, "defaultVolumeType": volume, "limits": limits}
 
 
 NUMBERS = st.integers(1, 8)
@@ -147,7 +227,7 @@ MACHINE_TYPES = st.sampled_from(sorted(MACHINES))
 VOLUME_TYPES = st.sampled_from(sorted(VOLUMES))
 SIZES = st.sampled_from(["10Gi", "20Gi", "100Gi"])
 SETTINGS = st.sampled_from(["max", "default", "defaultRequest", "min"])
-RANGES = st.builds(a_range, MACHINE_TYPES, VOLUME_TYPES, SIZES, SETTINGS, NUMBERS)
+RANGES = st.builds(Range, MACHINE_TYPES, VOLUME_TYPES, SIZES, SETTINGS, NUMBERS)
 FIELDS = {"machineType": MACHINE_TYPES, "volumeType": VOLUME_TYPES, "volumeSize": SIZES, MIN: NUMBERS, MAX: NUMBERS}
 GROUPS = st.dictionaries(st.sampled_from("ab"), st.fixed_dictionaries({}, optional=FIELDS), min_size=1)
 STEPS = st.one_of(
@@ -157,7 +237,14 @@ STEPS = st.one_of(
 
 
 @given(st.lists(STEPS, min_size=10, max_size=30))
-@example([("range", "one", a_range("gpu", "io1", "20Gi", "max", 8)), ("update", "replace", {"a": {}})])
+@example([("range", "one", Range("gpu", "io1", "20Gi", "max", 8)), ("update", "replace", {"a": {}})])
 @example([("update", "replace", {"a": {MAX: 2}}), ("update", "apply", {"a": {MIN: 5}})])
+@example([("range", "one", Range("gpu", "io1", "20Gi", "max", 8)), ("update", "merge", {"a": {MIN: 3, MAX: 1}})])
+@example(
+    [
+        ("range", "one", Range("gpu", "io1", "20Gi", "max", 8)),
+        ("update", "apply", {"a": {"machineType": "large", MAX: 8}, "b": {}}),
+    ]
+)
 def test_an_update_only_changes_the_fields_that_it_gives(steps: Sequence[Step]) -> None:
     asyncio.run(play(steps))

@@ -1,5 +1,6 @@
 """An update changes only what its user asks for, and its refusal never makes a tool delete the object."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 
 import pytest
@@ -8,6 +9,7 @@ from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.encoding.codec import encode
 from apis.meta.fieldmanager.apply import LAST_APPLIED
 from apis.meta.values import Object
+from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import (
@@ -26,6 +28,7 @@ PATH = "namespaces/garden-dev/shoots/shoot"
 WORKER = "spec.cloud.aws.workers[0]"
 MIN = "autoScalerMin"
 MAX = "autoScalerMax"
+INVALID_MAXIMUM = [(f"{WORKER}.{MAX}", "FieldValueInvalid")]
 
 Client = Callable[[Api, Object], Awaitable[Answer]]
 
@@ -89,10 +92,10 @@ async def server_side_apply(api: Api, file: Object) -> Answer:
     return await patched(api, "apply-patch+yaml", file, fieldManager="flux", force="true")
 
 
-SHOW_THEIR_FILE = [replace, merge_patch, json_patch, client_side_apply, server_side_apply]
+CLIENTS = [replace, merge_patch, json_patch, strategic_patch, client_side_apply, server_side_apply]
 
 
-@pytest.mark.parametrize("send", [*SHOW_THEIR_FILE, strategic_patch])
+@pytest.mark.parametrize("send", CLIENTS)
 async def test_new_defaults_only_reach_new_groups(api: Api, send: Client) -> None:
     await have_defaulted_shoot(api)
 
@@ -129,65 +132,58 @@ async def test_values_are_kept_without_the_range_and_in_a_terminating_shoot(api:
     assert workers(answer.body) == [STORED]
 
 
-@pytest.mark.parametrize("send", SHOW_THEIR_FILE)
-@pytest.mark.parametrize(("given", "number", "kept"), [(MAX, 1, MIN), (MIN, 7, MAX)])
-async def test_a_kept_number_gives_way(api: Api, send: Client, given: str, number: int, kept: str) -> None:
-    await have_defaulted_shoot(api)
+@pytest.mark.parametrize("send", CLIENTS)
+@pytest.mark.parametrize("numbers", [{MIN: 8, MAX: 1}, {MIN: 9, MAX: 8}, {MAX: 2}, {MIN: 9}])
+async def test_a_number_that_contradicts_a_stored_one_is_forbidden(api: Api, send: Client, numbers: Object) -> None:
+    await have_defaulted_shoot(api, least=8, most=8)
 
-    answer = await send(api, a_file(**{given: number}))
+    for _ in range(2):
+        answer = await send(api, a_file(**numbers))
 
-    assert answer.status == 200, answer
-    assert workers(answer.body) == [STORED | {MIN: number, MAX: number}]
-    (warning,) = answer.warnings
-    assert mentions(warning, f"{WORKER}.{kept}", STORED[kept], number)
-
-
-async def test_an_unchanged_minimum_that_equalled_the_maximum_gives_way_under_a_range(api: Api) -> None:
-    await have_defaulted_shoot(api, least=4, most=4)
-
-    lowered = await strategic_patch(api, a_file(autoScalerMax=2))
-    await api.delete(*RANGE)
-    without_range = await strategic_patch(api, a_file(autoScalerMax=1))
-
-    assert workers(lowered.body) == [STORED | {MIN: 2, MAX: 2}]
-    (warning,) = lowered.warnings
-    assert mentions(warning, f"{WORKER}.{MIN}", 4, 2)
-    assert without_range.status == 422
+        assert (answer.status, answer.causes) == (403, INVALID_MAXIMUM)
+        assert mentions(answer.message, MIN, *numbers.values(), "set both")
+    assert workers((await api.get(*SHOOT)).body) == [STORED | {MIN: 8, MAX: 8}]
 
 
-@pytest.mark.parametrize("send", SHOW_THEIR_FILE)
-@pytest.mark.parametrize("numbers", [{MIN: 6, MAX: 5}, {MIN: 2, MAX: 1}, {MAX: -1}])
+@pytest.mark.parametrize("send", CLIENTS)
+@pytest.mark.parametrize("numbers", [{MIN: 6, MAX: 4}, {MAX: -1}])
 async def test_a_slip_in_the_file_itself_is_invalid(api: Api, send: Client, numbers: Object) -> None:
     await have_defaulted_shoot(api)
 
     answer = await send(api, a_file(**numbers))
 
-    assert (answer.status, answer.causes) == (422, [(f"{WORKER}.{MAX}", "FieldValueInvalid")])
+    assert (answer.status, answer.causes) == (422, INVALID_MAXIMUM)
 
 
-@pytest.mark.parametrize("patch", [{MIN: 6}, {MAX: 1}])
-async def test_an_earlier_apply_does_not_make_a_later_patch_give_way(api: Api, patch: Object) -> None:
+async def test_an_earlier_apply_does_not_override_a_later_update(api: Api) -> None:
     await have_defaulted_shoot(api)
-    assert (await client_side_apply(api, a_file(autoScalerMax=4))).status == 200
+    shoot = (await client_side_apply(api, a_file(autoScalerMin=5))).body
+    workers(shoot)[0].update({MIN: 1, MAX: 2})
+    shoot = (await api.update(shoot)).body
+    workers(shoot)[0][MIN] = 5
 
-    assert (await strategic_patch(api, a_file(**patch))).status == 422
+    answer = await api.update(shoot)
+
+    assert (answer.status, answer.causes) == (403, INVALID_MAXIMUM)
 
 
-@pytest.mark.parametrize("recorded", ["{", "[]", '{"spec": {"cloud": {"aws": {"workers": [1, {"name": []}]}}}}'])
-async def test_a_damaged_record_of_the_applied_file_is_ignored(api: Api, recorded: str) -> None:
+async def test_an_applied_minimum_does_not_move_another_managers_maximum(api: Api) -> None:
     await have_defaulted_shoot(api)
-    file = a_file()
-    file["metadata"]["annotations"] = {LAST_APPLIED: recorded}
+    await api.patch("Quota", "garden-trial", "quota", {"spec": {"metrics": {"cpu": "100"}}})
+    assert (await server_side_apply(api, a_file(autoScalerMin=1))).status == 200
+    assert (await strategic_patch(api, a_file(autoScalerMax=3))).status == 200
 
-    assert workers((await replace(api, file)).body) == [STORED]
+    answer = await patched(api, "apply-patch+yaml", a_file(autoScalerMin=30), fieldManager="flux")
+
+    assert (answer.status, answer.causes) == (403, INVALID_MAXIMUM)
 
 
 @pytest.mark.parametrize(
     ("fields", "cpus", "refuser"),
     [
         ({"machineType": "large"}, "16", "garden-dev/range"),
-        ({MIN: 9}, "16", "garden-dev/range"),
-        ({MIN: 11}, "100", "quota"),
+        ({MAX: 9}, "16", "garden-dev/range"),
+        ({MAX: 11}, "100", "quota"),
     ],
 )
 async def test_kept_values_must_still_fit(api: Api, fields: Object, cpus: str, refuser: str) -> None:
@@ -202,7 +198,7 @@ async def test_kept_values_must_still_fit(api: Api, fields: Object, cpus: str, r
 
 @pytest.mark.parametrize(
     ("least", "fields", "ratio", "largest"),
-    [(2, {}, "3", 6), (2, {MAX: 1}, "3", 6), (2, {}, "100", 10), (7, {"machineType": "large"}, "100", 5)],
+    [(2, {}, "3", 6), (2, {MAX: 2}, "3", 6), (2, {}, "100", 10), (7, {"machineType": "large", MIN: 3}, "100", 5)],
 )
 async def test_a_reviews_largest_size_is_admitted(api: Api, least: int, fields: Object, ratio, largest: int) -> None:
     await have_defaulted_shoot(api, least, max(least, 5))
@@ -214,6 +210,16 @@ async def test_a_reviews_largest_size_is_admitted(api: Api, least: int, fields: 
     assert status["workers"] == [{"name": "worker", "largestAutoScalerMax": largest}]
     assert (await replace(api, a_file(**fields | {MAX: largest + 1}))).status == 403
     assert (await replace(api, a_file(**fields | {MAX: largest}))).status == 200
+
+
+async def test_why_points_to_a_stored_minimum_that_does_not_fit(api: Api, server, tmp_path, capsys) -> None:
+    await have_defaulted_shoot(api, least=7, most=7)
+    file = tmp_path / "shoot.json"
+    file.write_bytes(encode(a_file(machineType="large")))
+
+    await asyncio.to_thread(kubectl_quota, [f"--kubeconfig={server.data_dir}/admin.kubeconfig", "why", "-f", str(file)])
+
+    assert mentions(capsys.readouterr().out, "worker", "lower", MIN)
 
 
 async def test_a_shoot_can_shrink_after_its_profile_has_dropped_the_provider(api: Api) -> None:

@@ -66,7 +66,7 @@ def groups(simulator: QuotaSimulator, shoot: Object) -> Iterator[WorkerGroup]:
     judgement = change.judge(balances)
     allowed = judgement.refusal is None
     old = write.attributes.old
-    reviewed = ReviewedShoot(shoot, old, allowed, change, balances, judgement, None, {})
+    reviewed = ReviewedShoot(shoot, old, allowed, change, balances, judgement, None, ())
     for index in range(len(shoot["spec"]["cloud"]["aws"]["workers"])):
         yield WorkerGroup(reviewed, index)
 
