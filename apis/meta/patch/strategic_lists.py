@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from apis.meta import errors
-from apis.meta.go_format import go_type, go_value
+from apis.meta.go_format import go_syntax, go_type, go_value
 from apis.meta.schema.structural import ListOf, ListType, SchemaNode
 
 Items = list[Any]
@@ -119,6 +119,23 @@ def _directives(current: Items, changes: Items, key: str) -> tuple[Items, Items]
     if replace:
         return plain, []
     return [item for item in current if _identity(item, key) not in gone], plain
+
+
+def check_unique(name: str, order: Items, key: str) -> None:
+    """Raises StatusError (400) if the `$setElementOrder` directive of the list `name` has an item twice.
+
+    kube-apiserver would merge the two. But kubectl records both as applied, and so it would delete the stored item
+    once the user has removed or renamed the copy.
+    """
+    places = _places(order, key)
+    for index, item in enumerate(order):
+        mark = _identity(item, key)
+        if mark is not None and places[mark] != index:
+            field = key or "value"
+            value = go_syntax(item if key == SCALARS else item[key])
+            raise errors.bad_request(
+                f"the list {name} has two items with the {field} {value}: remove one of them, or change its {field}"
+            )
 
 
 def _check_order(changes: Items, order: Items, key: str) -> None:

@@ -12,7 +12,8 @@ These directives are supported:
     $retainKeys: [...]                   keeps these fields and removes all others
 
 The errors match the ones that kube-apiserver returns for built-in kinds, except that an invalid patch results
-in a 400 instead of a 500, with the same message (docs/decisions/0013).
+in a 400 instead of a 500, with the same message (docs/decisions/0013). Unlike kube-apiserver, this server also
+refuses a patch that orders the same item twice (see `check_unique`).
 """
 
 from typing import Any, Final
@@ -24,6 +25,7 @@ from apis.meta.patch.patches import Patch, detached
 from apis.meta.patch.strategic_lists import (
     DIRECTIVE,
     arranged,
+    check_unique,
     is_directive,
     merge_key,
     merged_items,
@@ -134,7 +136,10 @@ def _merge_ordered_lists(result: Json, patch: Json, node: SchemaNode | None) -> 
             if items is not None and not isinstance(items, list):
                 raise unexpected([], items)
         child = _child(node, key)
-        result_items = arranged(original, changes, order, key=merge_key(child), merge=_merger(child))
+        by = merge_key(child)
+        if by is not None and key not in ("finalizers", "ownerReferences"):  # These may be stored with duplicates.
+            check_unique(key, order, by)
+        result_items = arranged(original, changes, order, key=by, merge=_merger(child))
         if result_items is not None:
             result[key] = result_items
             merged_lists.add(key)

@@ -105,14 +105,18 @@ def test_replacing_a_shoot_keeps_its_types_and_sizes(project: Project, first: st
 
 
 @pytest.mark.parametrize("tool", ["apply", "server-side", "helm"])
-def test_a_defaulted_minimum_follows_a_lower_maximum(project: Project, tool: str) -> None:
+def test_a_maximum_below_a_defaulted_minimum_needs_both_numbers(project: Project, tool: str) -> None:
     set_range(project, 5)
     project.deploy(tool, project.manifest(UNSIZED | {"autoScalerMax": 4}))
 
-    told = project.deploy(tool, project.manifest(UNSIZED | {"autoScalerMax": 2}))
+    told = project.deploy(tool, project.manifest(UNSIZED | {"autoScalerMax": 2}), status=1)
+
+    assert mentions(told, "forbidden", "spec.cloud.aws.workers[0].autoScalerMax", 4, 2, "set both"), told
+    assert workers(project.shoot()) == [a_worker(minimum=4, maximum=4)]
+
+    project.deploy(tool, project.manifest(a_worker(minimum=2, maximum=2)))
 
     assert workers(project.shoot()) == [a_worker(minimum=2, maximum=2)]
-    assert mentions(told, "Warning", "spec.cloud.aws.workers[0].autoScalerMin", 4, 2), told
 
 
 def test_hibernating_with_apply_keeps_another_clients_group(project: Project) -> None:
@@ -140,14 +144,14 @@ def test_kept_values_must_still_fit_the_limit_range_and_the_quota(own_project: P
     set_range(project, 5, cpu=12)
     limit_range = f"{project.name}/range"
     assert_refused("replace", BARE | {"machineType": "large"}, limit_range, "cpu", 16)
-    assert_refused("force", BARE | {"autoScalerMin": 6}, limit_range, "machines", 5)
+    assert_refused("force", BARE | {"autoScalerMax": 6}, limit_range, "machines", 5)
     assert_refused("replace", a_worker(name="renamed", maximum=6), limit_range, "machines", 5)
 
     set_range(project, 6)
     project.edit_quota(metrics={"cpu": "8"})
     quota = f"{project.quota_namespace}/trial"
     assert_refused("force", BARE | {"machineType": "large"}, quota, "cpu")
-    assert_refused("replace", BARE | {"autoScalerMin": 5}, quota, "cpu")
+    assert_refused("replace", BARE | {"autoScalerMax": 5}, quota, "cpu")
     assert_refused("force", {"name": "renamed"}, quota, "cpu")
 
     assert workers(project.shoot()) == [a_worker(maximum=4)]
@@ -166,6 +170,29 @@ def assert_force_is_refused(project: Project, who: Path, obj: Object, field: str
     assert (after["uid"], after.get("deletionTimestamp")) == (uid, None), told
     assert mentions(told, "Forbidden"), told
     assert field in told
+
+
+def test_force_neither_shrinks_nor_deletes_a_shoot_with_a_mistyped_maximum(project: Project) -> None:
+    eight = set_range(project, 8)
+    project.deploy("apply", project.manifest(eight))
+    mistyped = project.manifest(eight | {"autoScalerMax": 1})
+
+    for _ in range(2):
+        assert_force_is_refused(project, project.member, mistyped, "workers[0].autoScalerMax")
+        assert workers(project.shoot()) == [eight]
+
+
+def test_correcting_a_pasted_group_loses_none(project: Project) -> None:
+    pool = a_worker(name="pool")
+    more = a_worker(name="more")
+    project.deploy("apply", project.manifest(pool))
+    uid = project.metadata()["uid"]
+
+    told = project.deploy("force", project.manifest(pool, pool), status=1)
+    project.deploy("apply", project.manifest(pool, more))
+
+    assert mentions(told, "BadRequest"), told
+    assert (project.metadata()["uid"], workers(project.shoot())) == (uid, [pool, more])
 
 
 @pytest.mark.parametrize(("field", "typo"), [("machineType", "smal"), ("volumeType", "gp")])

@@ -4,11 +4,12 @@ import pytest
 
 from apis.group import GROUP
 from apis.meta.encoding.codec import encode
+from apis.meta.unstructured import at
 from apis.meta.values import Object
 from tests.helpers.clients.kubectl import OPENAPI_V3_MINOR, Kubectl
 from tests.helpers.clients.team_quota import TEAM, cpu_of, with_cpu
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.helpers.objects.builders import MACHINES, a_binding, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.helpers.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
@@ -74,16 +75,25 @@ def test_apply_changes_one_item_of_a_list(kubectl, namespace) -> None:
     ]
 
 
-@pytest.mark.parametrize("kind", ["Quota", "CrossSecretBinding", "ShootLimitRange", "Shoot"])
-def test_a_file_can_be_applied_after_an_exported_copy(kubectl: Kubectl, namespace: str, kind: str) -> None:
+def a_project(namespace: str) -> list[Object]:
+    """Returns a Shoot, after the objects that it depends on."""
     limits = [{"type": "Worker", "max": {"machines": "9"}}]
-    objects = [
+    quota = a_quota(namespace=namespace)
+    quota["spec"]["machineTypes"] = ["small"]
+    shoot = a_shoot(namespace=namespace, profile=f"sky-{namespace}")
+    shoot["spec"]["cloud"]["aws"]["zones"] = ["east"]
+    return [
         a_profile(name=f"sky-{namespace}"),
-        a_quota(namespace=namespace),
+        quota,
         a_binding(namespace=namespace, quotas=["quota"], quota_namespace=namespace),
         an_object("ShootLimitRange", name="range", namespace=namespace, spec={"limits": limits}),
-        a_shoot(namespace=namespace, profile=f"sky-{namespace}"),
+        shoot,
     ]
+
+
+@pytest.mark.parametrize("kind", ["Quota", "CrossSecretBinding", "ShootLimitRange", "Shoot"])
+def test_a_file_can_be_applied_after_an_exported_copy(kubectl: Kubectl, namespace: str, kind: str) -> None:
+    objects = a_project(namespace)
     [manifest] = [obj for obj in objects if obj["kind"] == kind]
     name = f"{kind}.{GROUP}/{manifest['metadata']['name']}"
     kubectl.output("apply", "-f", "-", objects=objects)
@@ -153,6 +163,35 @@ def test_apply_changes_fields_that_are_not_in_the_schema(kubectl, applied) -> No
     found = kubectl.get("shoot", "shoot")
     assert shown == f"{SHOOT} configured\n"
     assert found["spec"]["cloud"]["aws"]["networks"] == networks
+
+
+@pytest.mark.parametrize(
+    ("kind", "path", "corrected"),
+    [
+        ("Shoot", "cloud.aws.workers", a_worker(name="more")),
+        ("Shoot", "cloud.aws.zones", "west"),
+        ("CloudProfile", "aws.constraints.machineTypes", {"name": "more", **MACHINES["small"]}),
+        ("CloudProfile", "aws.constraints.volumeTypes", {"name": "more", "class": "standard"}),
+        ("ShootLimitRange", "limits", {"type": "Shoot", "max": {"machines": "9"}}),
+        ("Quota", "machineTypes", "large"),
+    ],
+)
+def test_a_pasted_item_is_refused_until_it_is_corrected(kubectl, namespace, kind, path, corrected) -> None:
+    if kubectl.minor < OPENAPI_V3_MINOR:
+        pytest.skip("this kubectl may send a JSON merge patch, which replaces the whole list")
+    objects = a_project(namespace)
+    [manifest] = [obj for obj in objects if obj["kind"] == kind]
+    steps = path.split(".")
+    items = at(manifest, "spec", *steps)
+    kubectl.output("apply", "-f", "-", objects=objects)
+
+    items.append(items[0])
+    refusal = kubectl.error("apply", "--force", "--timeout=5s", "-f", "-", objects=[manifest])
+    items[-1] = corrected
+    kubectl.output("apply", "-f", "-", objects=[manifest])
+
+    assert mentions(refusal, "BadRequest", f"list {steps[-1]}")
+    assert at(kubectl.get(f"{kind}.{GROUP}", manifest["metadata"]["name"]), "spec", *steps) == items
 
 
 def test_apply_as_a_dry_run_prints_the_result(kubectl, team) -> None:

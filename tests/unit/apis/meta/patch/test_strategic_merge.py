@@ -8,6 +8,7 @@ from apis.meta.errors import StatusError
 from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
 from apis.meta.values import Object
 from tests.helpers.objects.builders import a_quota, a_shoot, a_worker
+from tests.helpers.status_errors import raises_status
 
 
 def patched(obj: Object, changes: Any) -> Object:
@@ -185,3 +186,21 @@ def test_lists_of_thousands_of_items_are_merged_in_proportion_to_their_length() 
 
     assert new["status"]["conditions"] == added
     assert new["spec"]["machineTypes"] == []
+
+
+@pytest.mark.parametrize(("name", "item"), [("workers", {"name": "pasted"}), ("zones", "pasted")])
+def test_an_item_that_is_ordered_twice_is_refused(name: str, item: object) -> None:
+    with raises_status(400, name, "pasted", "remove"):
+        patched(SHOOT_AB, aws(**{f"$setElementOrder/{name}": [item, item], name: [item]}))
+
+
+@pytest.mark.parametrize(
+    ("name", "twice", "added"), [("finalizers", "a", "b"), ("ownerReferences", {"uid": "a"}, {"uid": "b"})]
+)
+def test_finalizers_and_owners_may_be_ordered_twice(name: str, twice: object, added: object) -> None:
+    quota = a_quota()
+    quota["metadata"][name] = [twice, twice]
+
+    new = patched(quota, {"metadata": {f"$setElementOrder/{name}": [twice, twice, added], name: [added]}})
+
+    assert new["metadata"][name][-2:] == [twice, added]
