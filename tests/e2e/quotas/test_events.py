@@ -45,9 +45,11 @@ def test_each_event_is_created_once_across_a_change_of_leader(environment: Envir
         expiring("three-days", namespace, 72),
         expiring("one-day", namespace, 24),
         expiring("one-hour", namespace, 1),
-        expiring("expired", namespace, 0),
+        a_shoot(name="expired", namespace=namespace),
         a_shoot(name="largest", namespace=namespace, workers=[a_worker(maximum=5)]),
     )
+    due = f"{EXPIRATION}={datetime.now(UTC).isoformat()}"
+    cluster.kubectl("annotate", "--overwrite", f"shoots.{GROUP}", "expired", "-n", namespace, due)
     cluster.wait(lambda: ("quota", "NearLimit") in events(cluster, namespace))
     with environment.replica:
         server.kill9()

@@ -72,9 +72,12 @@ async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge
                 a_quota(name="each", scope="project", metrics={"cpu": "100"}),
                 a_binding(name="binding", quotas=["quota", "each"]),
                 born(0.5, name="young"),
-                born(2, name="held", finalizers=(FINALIZER,)),
-                born(2, name="old"),
+                born(0.5, name="held", finalizers=(FINALIZER,)),
+                born(0.5, name="old"),
             )
+            due = {"metadata": {"annotations": {EXPIRATION: datetime.now(UTC).isoformat()}}}
+            for name in ("held", "old"):
+                assert (await api.patch("Shoot", "garden-dev", name, due)).status == 200
             assert await api.used("garden-trial", "quota") == {"cpu": "6"}
             listed = await api.request("GET", "shoots")
             await asyncio.to_thread(one.stop)

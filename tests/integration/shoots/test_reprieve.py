@@ -76,10 +76,10 @@ async def until_guard_has_ended(api: Api) -> None:
 
 
 async def survivors(api: Api) -> set[str]:
-    """Returns the remaining Shoots, once the leader has deleted one that was created with a past date."""
-    late = a_shoot("late", namespace="saved")
-    late["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(NOW)}
-    await api.have(late)
+    """Returns the remaining Shoots, once the leader has deleted one that became due just now."""
+    late = (await api.create(a_shoot("late", namespace="saved"))).body["metadata"]
+    due = {"metadata": {"annotations": {EXPIRATION: late["creationTimestamp"]}}}
+    assert (await api.patch("Shoot", "saved", "late", due)).status == 200
     await until_gone(api, "saved", "late")
     return {shoot["metadata"]["name"] for shoot in await api.items("Shoot")}
 
