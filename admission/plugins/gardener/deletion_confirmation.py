@@ -1,4 +1,4 @@
-"""Protects Shoots from accidental deletion, by requiring a confirmation annotation on the Shoot first.
+"""Protects Shoots and the Quotas for bindings from accidental deletion, by requiring an annotation on them first.
 
 This can be turned on for a namespace or for the whole server. It is off by default, because it breaks
 `kubectl delete -f`, pruning and GitOps tools. Cascading deletions, for example after the owner or the
@@ -11,6 +11,7 @@ from admission.attributes import Attributes, DeleteAttributes
 from admission.cluster_lookups import NamespaceLookup
 from admission.plugins.lookups import SHOOTS
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION
+from apis.garden.v1beta1.quotas.quota import QUOTA, selector_of
 from apis.group import GROUP
 from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
 from apis.meta.field_errors import go_quote
@@ -21,7 +22,7 @@ from apis.meta.user import service_account
 from apis.meta.values import Object
 
 CONFIRMS_DELETION: Final = f"{GROUP}/require-deletion-confirmation"
-"""The namespace annotation that requires Shoots to be annotated before they are deleted.
+"""The namespace annotation that says whether deletions in that namespace need a confirmation.
 
 It is on the namespace because the cluster's default roles do not let team members change namespaces.
 """
@@ -34,13 +35,13 @@ EXEMPT = frozenset(
         "system:kube-controller-manager",
     }
 )
-"""The users who need no confirmation. These controllers only delete a Shoot if its owner or namespace was deleted."""
+"""The users who need no confirmation. They only delete an object if its owner or namespace was deleted."""
 
 
 class DeletionConfirmation:
-    """Refuses to delete a Shoot unless the Shoot has the confirmation annotation.
+    """Refuses to delete a Shoot, or a Quota without a selector, unless it has the confirmation annotation.
 
-    When a collection is deleted, each Shoot is checked separately. Terminating Shoots are skipped, because
+    When a collection is deleted, each object is checked separately. Terminating objects are skipped, because
     they have already been checked.
     """
 
@@ -54,12 +55,12 @@ class DeletionConfirmation:
         self._required = required
 
     def handles(self, resource: Resource, operation: str) -> bool:
-        return resource.plural == SHOOTS and operation == DeleteAttributes.operation
+        return resource.plural in (SHOOTS, QUOTA.plural) and operation == DeleteAttributes.operation
 
     async def validate(self, attributes: Attributes) -> None:
         if not isinstance(attributes, DeleteAttributes):
             return
-        if attributes.resource.plural != SHOOTS or attributes.user.name in EXEMPT:
+        if not _is_protected(attributes) or attributes.user.name in EXEMPT:
             return
         if is_terminating(attributes.old) or _is_confirmed(attributes.old):
             return
@@ -71,5 +72,11 @@ class DeletionConfirmation:
             raise attributes.forbidden(why)
 
 
-def _is_confirmed(shoot: Object) -> bool:
-    return is_true((shoot["metadata"].get("annotations") or {}).get(CONFIRMATION, ""))
+def _is_protected(attributes: DeleteAttributes) -> bool:
+    if attributes.resource is QUOTA:
+        return selector_of(attributes.old) is None
+    return attributes.resource.plural == SHOOTS
+
+
+def _is_confirmed(obj: Object) -> bool:
+    return is_true((obj["metadata"].get("annotations") or {}).get(CONFIRMATION, ""))

@@ -2,15 +2,14 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
-from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, CREATION_TIME
+from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, EXPIRATION
 from apis.meta.encoding.codec import decode_json
-from apis.meta.types.times import format_rfc3339
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.helpers.server.process import GROUP_PATH, ServerProcess
@@ -61,14 +60,28 @@ async def test_what_does_not_say_so_is_not_deleted_alone_nor_with_its_collection
     assert await api.used("garden-trial", "quota") == {"cpu": "0"}
 
 
+async def test_a_quota_needs_a_confirmation_unless_it_has_a_selector(api: Api) -> None:
+    quota = ("Quota", "garden-trial", "quota")
+    await api.have(a_quota(name="selecting", scope="shared", selects={}))
+
+    refused = await api.delete(*quota)
+    await api.patch(*quota, {"metadata": {"annotations": {CONFIRMATION: "true"}}})
+
+    assert refused.status == 403
+    assert REFUSAL in refused.message
+    assert (await api.delete(*quota)).status == 200
+    assert (await api.delete("Quota", "garden-trial", "selecting")).status == 200
+
+
 async def test_the_end_of_a_life_and_a_missing_owner_need_no_confirmation(api: Api, server: ServerProcess) -> None:
-    days_ago = format_rfc3339(datetime.now(UTC) - timedelta(days=2))
     owned = a_shoot(name="owned")
     uid = "00000000-0000-0000-0000-000000000000"
     owner = {"apiVersion": owned["apiVersion"], "kind": "Quota", "name": "none", "uid": uid}
     owned["metadata"]["ownerReferences"] = [owner]
     listed = await api.request("GET", "shoots")
-    await api.have(annotated("old", **{CREATION_TIME: days_ago}), owned, a_shoot(name="kept"))
+    await api.have(a_shoot(name="old"), owned, a_shoot(name="kept"))
+    due = {"metadata": {"annotations": {EXPIRATION: datetime.now(UTC).isoformat()}}}
+    assert (await api.patch("Shoot", "garden-dev", "old", due)).status == 200
 
     gone: set[str] = set()
     params = {"watch": "1", "resourceVersion": listed.body["metadata"]["resourceVersion"]}

@@ -5,13 +5,14 @@ from uuid import uuid4
 
 import pytest
 
-from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
+from admission.plugins.gardener.deletion_confirmation import CONFIRMS_DELETION
+from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, CREATION_TIME, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, WARNING
+from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 
@@ -171,8 +172,20 @@ def test_creating_a_shoot_that_has_expired(site, project: str, annotation: str) 
     shoot = a_shoot("old", namespace=project)
     shoot["metadata"]["annotations"] = {annotation: "2020-01-01T00:00:00Z"}
 
-    assert mentions(warnings(site, "POST", f"{project}/shoots", shoot), EXPIRATION, "deleted")
+    refused = site.api("POST", f"namespaces/{project}/shoots", shoot)
+
+    assert refused.status_code == 403
+    assert mentions(refused.json()["message"], annotation, "expired")
     assert warnings(site, "POST", f"{project}/shoots", a_shoot("new", namespace=project)) == ""
+
+
+def test_copying_a_shoot_to_an_account_without_quotas(site, project: str) -> None:
+    site.have(a_binding(name="own", namespace=project, quota_namespace=project, secret="own"))
+    annotations = site.api("GET", f"namespaces/{project}/shoots/shoot").json()["metadata"]["annotations"]
+    copy = a_shoot("copy", namespace=project, binding="own")
+    copy["metadata"]["annotations"] = annotations
+
+    assert mentions(warnings(site, "POST", f"{project}/shoots", copy), annotations[EXPIRATION], "deleted")
 
 
 def test_setting_a_date_that_has_passed(site, project: str) -> None:
@@ -234,3 +247,16 @@ def test_extend_promises_no_automatic_move_of_a_chosen_date(site, project: str) 
 
     page.shows(WARNING, "7 days", "granted")
     assert not mentions(page.text(), "automatically")
+
+
+def test_the_form_shows_that_deleting_a_quota_needs_a_confirmation(site: Installation, project: str) -> None:
+    path = f"namespaces/{project}/quotas/trial"
+    site.cluster.add_namespace(project, annotations={CONFIRMS_DELETION: "true"})
+    wait_until(lambda: site.api("DELETE", f"{path}?dryRun=All").status_code == 403)
+
+    page = Reader(site.url, ADMIN, f"/quotas/{project}/trial/delete")
+    page.shows(ERROR, CONFIRMATION, "true")
+    page.press("Delete the quota")
+
+    page.shows(ERROR, CONFIRMATION, "true")
+    assert "deletionTimestamp" not in site.api("GET", path).json()["metadata"]

@@ -75,7 +75,7 @@ async def test_what_is_being_deleted_was_judged_before() -> None:
     assert not await refused(shoot)
 
 
-async def test_only_deletions_of_shoots_are_confirmed() -> None:
+async def test_bindings_and_updates_need_no_confirmation() -> None:
     assert not await refused(a_binding())
     plugin = DeletionConfirmation(FakeLookups(), required=True)
     await plugin.validate(updating(shoot_with(), shoot_with()))
