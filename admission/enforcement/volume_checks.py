@@ -5,7 +5,7 @@ mistake, and it limits nothing. A name that is neither a type nor a class could 
 meant for the claims of another program.
 """
 
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Collection, Iterable, Mapping, Set
 
 from admission.enforcement.verdict import Verdict
 from admission.shoots.prices.price_lists import of_record
@@ -32,10 +32,13 @@ def volume_metrics(profiles: Iterable[Record]) -> VolumeMetrics:
     return found
 
 
-def uncharged_volumes(metrics: Iterable[str], known: VolumeMetrics) -> list[Verdict]:
+def uncharged_volumes(metrics: Collection[str], known: VolumeMetrics) -> list[Verdict]:
     """Returns a problem for each canonical storage metric that no Shoot can be charged, certain mistakes first.
 
     There are none until a CloudProfile lists a volume, because quotas are often applied first.
+
+    Gardener's proposal for quotas limits the class `basic`, which its CloudProfiles don't have. That is no problem if
+    all known classes are limited too, because no volume can then escape the quota.
     """
     classes = {metric for charged in known.values() for metric in charged}
     mistakes = []
@@ -47,7 +50,7 @@ def uncharged_volumes(metrics: Iterable[str], known: VolumeMetrics) -> list[Verd
         if metric in known:
             message = f"{name} is a volume type, but volumes are counted by class: use {some_names(known[metric])}"
             mistakes.append(Verdict("False", "NothingCharges", message))
-        else:
+        elif name != "basic" or not classes.issubset(metrics):
             message = (
                 f"no CloudProfile has the volume class {name}, so only QuotaClaims can count against it: "
                 f"to limit Shoots, choose from {some_names(classes)}"

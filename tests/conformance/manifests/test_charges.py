@@ -40,8 +40,7 @@ def test_an_example_shoot_is_charged_exactly(provider: str) -> None:
     assert charged.charge == {**CHARGES[provider], "loadbalancer": "1", "shoots": "1"}
 
 
-def test_our_example_profile_has_every_volume_class_that_the_proposals_quota_limits() -> None:
-    """Otherwise, the quota's condition `Enforced` would be Unknown."""
+def test_the_proposals_quota_is_enforced_with_our_example_profile() -> None:
     profile = yaml.safe_load((ROOT / "hack/examples/1-cloudprofile.yaml").read_text())
     known = volume_metrics([record_of(profile)])
 

@@ -274,6 +274,14 @@ def test_a_limit_on_volumes_must_name_a_class_of_some_profile(metric: str, statu
     assert all(name in verdict.message for name in advice)
 
 
+@pytest.mark.parametrize(("others", "status"), [(["standard", "premium"], "True"), (["standard"], "Unknown")])
+def test_the_class_basic_is_only_harmless_beside_all_known_classes(others: list[str], status: str) -> None:
+    metering = Metering({}, has_profiles=True, now=NOW, volumes=lambda: volume_metrics([record_of(a_profile())]))
+    metrics = {f"disk.{name}": "1Ti" for name in ("basic", *others)}
+
+    assert judge(a_quota(scope="shared", metrics=metrics, selects={}), {}, metering).status == status
+
+
 def test_clusters_are_named_in_the_singular_or_the_plural() -> None:
     assert named_clusters({"east"}) == "the cluster east"
     assert named_clusters({"west", "east"}) == "the clusters east, west"
