@@ -46,7 +46,7 @@ MIN_GRACE_SECONDS: Final = 300
 
 
 UNITS_DOC: Final = (
-    "Amounts are the metric multiplied by hours: `requests.nvidia.com/gpu: 500` means 500 GPU hours, and "
+    'Amounts are the metric multiplied by hours: `requests.nvidia.com/gpu: "500"` means 500 GPU hours, and '
     "`requests.memory: 100Gi` means 100 GiB hours. Because `cost` is a price per hour, its amount is money."
 )
 
