@@ -3,14 +3,17 @@
 The server accepts more, because it fills in some required fields. Clients that validate a manifest don't do that.
 """
 
+import re
 import textwrap
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import yaml
 
 from apis.garden.v1beta1.register import RESOURCES
 from apis.group import GROUP
+from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
 from apis.meta.values import Object
 from tests.helpers.documented import CODE_BLOCK, PAGES
 from tests.helpers.server.process import ROOT
@@ -19,6 +22,11 @@ SCHEMAS = {(resource.api_version, resource.kind): resource.schema for resource i
 FILES = sorted(
     path for folder in ("hack", "quotaapi") for path in (ROOT / folder).rglob("*.yaml") if "templates" not in path.parts
 )
+HEREDOC = re.compile(r"<<-?'?(\w+)[^\n]*\n(.*?)^ *\1$", re.MULTILINE | re.DOTALL)
+PRINTED_FILE = re.compile(r"\$ cat \S+\n([^$]*)")
+JSON_ARGUMENT = re.compile(r"'(\{[^']*\})'")
+YAML_ARGUMENT = re.compile(r'"\n( *apiVersion: [^"]*)"')
+INLINE_YAML = re.compile(r"`([^`\s]+: [^`\n]+)`")
 
 
 def manifests_in(path: Path) -> Iterator[Object]:
@@ -42,3 +50,57 @@ def test_the_manifests_match_the_published_schemas() -> None:
 
     assert {path.parent.name for path, _ in manifests} >= {"meter-catalog", "examples", "tasks"}
     assert errors == []
+
+
+def amount_fields(node: SchemaNode, name: str = "") -> Iterator[str]:
+    """Yields the names of a schema's fields that hold a quantity, or a map of quantities."""
+    match node:
+        case QuantityText():
+            yield name
+        case ListOf(items=child) | MapOf(values=child):
+            yield from amount_fields(child, name)
+        case Struct():
+            for field, child in node.fields.items():
+                yield from amount_fields(child, field)
+
+
+def snippets_in(path: Path) -> Iterator[str]:
+    """Yields the parts of a file that may be a manifest, an excerpt from one, or a patch."""
+    text = path.read_text()
+    if path.suffix != ".md":
+        yield text
+        return
+    yield from INLINE_YAML.findall(text)
+    yield from JSON_ARGUMENT.findall(text)
+    yield from YAML_ARGUMENT.findall(text)
+    for language, block in CODE_BLOCK.findall(text):
+        if language in ("yaml", "json"):
+            yield block
+        yield from PRINTED_FILE.findall(block)
+        yield from (body for _, body in HEREDOC.findall(block))
+
+
+def unquoted_amounts(value: object, fields: set[str], parent: str = "") -> Iterator[str]:
+    """Yields the numbers in the given fields. It matches them by name, because excerpts and patches have no kind."""
+    if isinstance(value, list):
+        for item in value:
+            yield from unquoted_amounts(item, fields, parent)
+    elif isinstance(value, dict) and value.get("apiVersion", GROUP).startswith(GROUP):
+        for key, item in value.items():
+            if type(item) in (int, float) and fields & {parent, key}:
+                yield f"{key}: {item}"
+            yield from unquoted_amounts(item, fields, key)
+
+
+def test_every_amount_is_quoted() -> None:
+    """The server returns `10` as `"10"`, which Argo CD reports as a difference that no sync removes."""
+    fields = {name for schema in SCHEMAS.values() for name in amount_fields(schema.declaration)}
+    unquoted: list[str] = []
+    for path in (*FILES, *PAGES):
+        for snippet in snippets_in(path):
+            with suppress(yaml.YAMLError):  # Some snippets only resemble YAML, such as jq's filters.
+                documents = list(yaml.safe_load_all(textwrap.dedent(snippet)))
+                unquoted += [f"{path.relative_to(ROOT)}: {amount}" for amount in unquoted_amounts(documents, fields)]
+
+    assert fields >= {"metrics", "perHour", "pricePerHour", "max"}
+    assert unquoted == []
