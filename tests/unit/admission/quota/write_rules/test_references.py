@@ -24,6 +24,14 @@ def test_a_shoot_without_its_binding_is_refused_at_the_field(simulator: QuotaSim
         simulator.put(a_shoot(binding="missing"))
 
 
+def test_the_error_for_a_missing_binding_says_how_to_choose_its_kind(simulator: QuotaSimulator) -> None:
+    shoot = a_shoot()
+    del shoot["spec"]["cloud"]["secretBindingRef"]["kind"]
+
+    with raises_status(422, "secretBindingRef.kind", "SecretBinding", "PrivateSecretBinding", "CrossSecretBinding"):
+        simulator.put(shoot)
+
+
 def test_a_machine_type_outside_the_quotas_list_is_refused(simulator: QuotaSimulator) -> None:
     quota = simulator.get(PER_NAMESPACE)
     quota["spec"]["machineTypes"] = ["large"]
