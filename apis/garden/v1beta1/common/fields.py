@@ -133,7 +133,9 @@ def metric_hint(name: str, known: tuple[str, ...] | None = None) -> str:
         return hint
     lower = name.lower()
     meant = "shoots" if lower in ("cluster", "clusters") else lower  # The plugin and the web UI call Shoots clusters.
-    if canonical_metric(meant) is not None:
+    if (canonical := canonical_metric(name) or canonical_metric(meant)) is not None:
+        if known is not None:
+            meant = canonical
         return f'did you mean "{meant}"?' if known is None or is_known(meant, known) else ""
     near = get_close_matches(lower, known or SUPPORTED, n=1, cutoff=0.8)
     return f'did you mean "{near[0]}"?' if near else ""

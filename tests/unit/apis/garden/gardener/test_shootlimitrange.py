@@ -79,12 +79,28 @@ def test_a_ratio_that_max_and_min_just_allow_is_accepted() -> None:
     assert faults(limits(limit)) == []
 
 
-@pytest.mark.parametrize("metric", ["cpus", "shoots", "pvc.basic", "pods", "storage"])
+@pytest.mark.parametrize("metric", ["ephemeral-storage", "shoots", "pvc.basic", "pods", "storage"])
 def test_the_error_about_an_unsupported_metric_lists_the_supported_ones(metric: str) -> None:
     assert faults(limits({"max": {metric: "1"}})) == [
         f'spec.limits[0].max[{metric}]: Unsupported value: "{metric}": supported values: "cpu", '
         '"gpu", "loadbalancer", "machines", "memory", "storage.<class>"'
     ]
+
+
+@pytest.mark.parametrize(
+    ("alias", "name"),
+    [
+        ("cpus", "cpu"),
+        ("GPUs", "gpu"),
+        ("loadbalancers", "loadbalancer"),
+        ("disk.standard", "storage.standard"),
+        ("disk.SSD", "storage.SSD"),
+    ],
+)
+def test_the_error_about_an_alias_says_which_name_to_use(alias: str, name: str) -> None:
+    [fault] = faults(limits({"max": {alias: "1"}}))
+
+    assert fault.endswith(f'"{name}"?')
 
 
 def test_a_whole_shoot_has_no_defaults() -> None:
