@@ -135,6 +135,24 @@ def test_granting_days(site, project: str) -> None:
     assert warnings(site, "PUT", approval, {"decision": "Deny"}) == ""
 
 
+def test_show_has_the_lifetime_and_includes_a_namespaces_granted_days(site, project: str, capsys) -> None:
+    def shown(user: str, quota: str) -> str:
+        assert site.plugin(user, "show", quota, home=project) == 0
+        return " ".join(capsys.readouterr().out.split())
+
+    # The quota is in another namespace, so a viewer only sees its AppliedQuota.
+    site.have(
+        a_quota(name=project, scope="project", days=14),
+        a_binding(name="other", namespace=project, quotas=[project]),
+        a_request(namespace=project, quota=project, days=30),
+    )
+    site.api("PUT", f"namespaces/{project}/quotarequests/request/approval", {"decision": "Grant"}).raise_for_status()
+
+    assert mentions(shown(ADMIN, project), "Lifetime 14 days")
+    assert mentions(shown(site.user(f"view@{project}"), project), "Lifetime 44 days")
+    assert "Lifetime" not in shown(ADMIN, "plain")
+
+
 def test_leaving_granted_days_behind_promises_no_later_date(site, project: str) -> None:
     have_request(site, project, days=60)
     site.api("PUT", f"namespaces/{project}/quotarequests/request/approval", {"decision": "Grant"}).raise_for_status()
