@@ -7,18 +7,32 @@ import pytest
 
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import text_at
+from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.fakes.clock import NOW
-from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.ui.installation import ADMIN, Installation, installed
 from tests.helpers.ui.notices import ERROR, WARNING
 from tests.helpers.ui.reader import Reader
+from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
 BACK = NOW + timedelta(days=40)
 MEMBER = "edit@garden-dev"
+BUDGET = {"metrics": {"cpu": "1"}, "period": "Once"}
+SPENT: dict[str, Object] = {
+    "deadline": {"budget": BUDGET | {"whenSpent": "Expire"}},
+    "deny": {"clusterLifetimeDays": 14, "budget": BUDGET},
+    "warn": {"clusterLifetimeDays": 14, "budget": BUDGET, "action": "Warn"},
+    "other-metric": {"clusterLifetimeDays": 14, "budget": BUDGET | {"metrics": {"gpu": "1"}}},
+    "expire": {"budget": BUDGET | {"whenSpent": "Expire"}},
+    "expire-short": {"clusterLifetimeDays": 42, "budget": BUDGET | {"whenSpent": "Expire"}},
+    "expire-long": {"clusterLifetimeDays": 90, "budget": BUDGET | {"whenSpent": "Expire"}},
+}
+"""The specs of quotas whose budgets are spent before the outage. Each has a namespace of the same name."""
 
 
 @pytest.fixture(scope="module")
@@ -31,14 +45,26 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
     with installed(directory, program=clock.program()) as installation:
         installation.have(a_profile(), a_quota(days=14), a_binding(quotas=["quota"]))
         installation.have(early, a_shoot("form"), a_shoot("plugin"))
+        spend_budgets(installation, clock)
         installation.cluster.server.stop()
         clock.set(BACK)
         installation.cluster.server.start()
         yield installation
 
 
-def date_of(site: Installation, name: str) -> str:
-    return str(site.api("GET", f"namespaces/garden-dev/shoots/{name}").json()["metadata"]["annotations"][EXPIRATION])
+def spend_budgets(site: Installation, clock: SetClock) -> None:
+    for name, spec in SPENT.items():
+        site.have(a_quota(name=name, days=spec.get("clusterLifetimeDays")), a_binding(namespace=name, quotas=[name]))
+        site.have(a_shoot(namespace=name), a_claim(metrics={"gpu": "1"}, namespace=name))
+    clock.set(NOW + timedelta(hours=2))
+    for name, spec in SPENT.items():
+        site.api("PATCH", f"namespaces/garden-trial/quotas/{name}", {"spec": spec}).raise_for_status()
+    wait_until(lambda: all("" < date_of(site, "shoot", name) < format_rfc3339(BACK) for name in SPENT))
+
+
+def date_of(site: Installation, name: str, namespace: str = "garden-dev") -> str:
+    shoot = site.api("GET", f"namespaces/{namespace}/shoots/{name}").json()
+    return text_at(shoot, "metadata", "annotations", EXPIRATION)
 
 
 def test_an_overdue_cluster_is_shown_and_listed(site: Installation, capsys) -> None:
@@ -75,3 +101,31 @@ def test_the_plugin_does_not_say_that_an_overdue_cluster_expires_later(site: Ins
     assert site.plugin(ADMIN, "extend", "garden-dev/early", "--until", day, now=BACK) == 1
 
     assert mentions(capsys.readouterr().err, "--until", "past")
+
+
+@pytest.mark.parametrize("name", ["deny", "expire-short"])
+def test_the_form_says_that_a_spent_budget_must_be_raised_first(site: Installation, name: str) -> None:
+    page = Reader(site.url, ADMIN, f"/clusters/{name}/shoot/extend")
+    page.shows(WARNING, f"garden-trial/{name}", "budget", "raised")
+    assert mentions(page.text(), "beyond") == (name == "expire-short")
+
+    page.press("Extend the cluster")
+
+    assert date_of(site, "shoot", name) < format_rfc3339(BACK)
+
+
+@pytest.mark.parametrize("name", ["warn", "other-metric", "expire", "expire-long"])
+def test_the_form_asks_for_no_budget_if_the_server_accepts_its_day(site: Installation, name: str) -> None:
+    page = Reader(site.url, ADMIN, f"/clusters/{name}/shoot/extend")
+    assert not page.select(WARNING)
+
+    page.press("Extend the cluster")
+
+    assert date_of(site, "shoot", name) > format_rfc3339(BACK)
+
+
+def test_a_member_is_not_told_to_act_before_a_deadline_that_has_passed(site: Installation) -> None:
+    page = Reader(site.url, site.user("edit@deadline"), "/clusters/deadline/shoot/extend")
+
+    page.shows(WARNING, "budget", "raised", "soon")
+    assert date_of(site, "shoot", "deadline")[:4] not in " ".join(page.texts(WARNING))

@@ -9,7 +9,7 @@ from typing import Final, cast
 from aiohttp import web
 
 from admission.shoots.budget_expiration import annotations_of, expires_by_budget
-from admission.shoots.lifetimes import end_of_life, expiration_of, has_chosen_date
+from admission.shoots.lifetimes import end_of_life, expiration_of, has_chosen_date, regular_expiration_of
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
@@ -152,12 +152,19 @@ async def extend(visit: Visit) -> Screen:
     binding = [candidate for candidate in bounds if not await visit.may("update", "quotas", *candidate.quota)]
     bound = next(iter(binding), None)
     possible = start is not None and not is_terminating(shoot) and (bound is None or bound.latest > start)
+    regular = regular_expiration_of(shoot)
+    spent: list[str] = []
     if start is not None and possible and visit.posted:
         with visit.attempt():
             await _extend(visit, shoot, _asked(visit.form.get("until", ""), start, bound))
     elif start is not None:
         usual = end_of_life(start, _USUAL_DAYS).astimezone(UTC)
-        visit.form = {"until": min(usual, bound.latest if bound else usual).date().isoformat()}
+        day = min(usual, bound.latest if bound else usual).date()
+        visit.form = {"until": day.isoformat()}
+        # Under a lifetime, a spent budget stops even the quota's owner from postponing the regular expiration.
+        has_lifetime = any(candidate.days for candidate in bounds)
+        if possible and has_lifetime and regular and expiration_on(day, start, bound) > regular:
+            spent = await _spent_quotas(visit, applied)
     return Screen(
         "extend",
         shoot=shoot,
@@ -165,11 +172,27 @@ async def extend(visit: Visit) -> Screen:
         is_overdue=start != expires,
         is_chosen=has_chosen_date(shoot),
         possible=possible,
+        start=start,
+        regular=regular,
+        spent=spent,
         bound=bound,
         waived=bounds[0] if bounds and bounds[0] != bound else None,
         quota=next((quota for quota in applied if bound and quota_of(quota) == bound.quota), None),
         may_ask=await visit.may("create", "quotarequests", visit.namespace),
     )
+
+
+async def _spent_quotas(visit: Visit, applied: Sequence[RawAppliedQuota]) -> list[str]:
+    """Returns the names of the cluster's quotas that have a spent budget for a metric that the cluster uses."""
+    query = object_reader.CLUSTERS.having("metadata.name", visit.name)
+    found = await object_reader.charged(visit, UsageQuery(namespace=visit.namespace), [query])
+    names = {
+        budget.quota_name
+        for cluster in found.objects
+        for budget in headroom_of(applied, cluster.binding).spent
+        if cluster.amounts.get(budget.metric)
+    }
+    return sorted(names)
 
 
 def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
