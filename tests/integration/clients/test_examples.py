@@ -1,6 +1,7 @@
 """The examples of the trial account work in any order, and keep the account within its total."""
 
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -39,11 +40,30 @@ def run(server: ServerProcess, command: str, stdin: str = "") -> subprocess.Comp
     )
 
 
+def steps_in(session: str) -> Iterator[tuple[str, str]]:
+    """Yields each command of a documented session, and the output that is shown for it."""
+    for text in session.replace("\\\n", "").split("$ ")[1:]:
+        command, _, shown = text.partition("\n")
+        yield command, shown.strip()
+
+
 def step(session: str, beginning: str) -> tuple[str, str]:
-    """Returns one command of a documented session, and the output that is shown for it."""
-    (found,) = (text for text in session.replace("\\\n", "").split("$ ") if text.startswith(beginning))
-    command, _, shown = found.partition("\n")
-    return command, shown.strip()
+    """Returns the only step of a session whose command starts with `beginning`."""
+    (found,) = ((command, shown) for command, shown in steps_in(session) if command.startswith(beginning))
+    return found
+
+
+def test_the_tutorial_shows_each_stage_of_admission_and_cleans_up(own_server: ServerProcess) -> None:
+    steps = [step(example(TUTORIAL, "first-session"), "kubectl apply"), *steps_in(example(TUTORIAL, "limit-range"))]
+    for command, shown in steps:
+        done = run(own_server, command)
+        printed = (done.stderr + done.stdout).strip()
+        assert re.fullmatch(re.escape(shown).replace("…", ".*"), printed), printed
+
+    delete, _ = step(example(TUTORIAL, "clean-up"), "kubectl delete")
+    assert run(own_server, delete).returncode == 0
+    remaining = run(own_server, "kubectl get shoots,shootlimitranges,cloudaccounts,squota,cloudprofiles -A -o name")
+    assert (remaining.returncode, remaining.stdout) == (0, "")
 
 
 @pytest.mark.slow
@@ -51,6 +71,7 @@ def step(session: str, beginning: str) -> tuple[str, str]:
 def test_the_tutorial_and_the_rest_guide_need_no_clean_up_between_them(own_server: ServerProcess) -> None:
     connect = example(PAGE, "stand-alone").replace(":8443", f":{own_server.port}")
     apply, shown = step(example(TUTORIAL, "first-session"), "kubectl apply")
+    apply_range, _ = step(example(TUTORIAL, "limit-range"), "kubectl apply")
     delete, _ = step(example(TUTORIAL, "clean-up"), "kubectl delete")
 
     for _ in range(2):
@@ -58,6 +79,7 @@ def test_the_tutorial_and_the_rest_guide_need_no_clean_up_between_them(own_serve
         done = run(own_server, apply)
         assert (done.stdout.strip(), done.stderr) == (shown, "")
         assert run(own_server, "kubectl get squota -A").stdout.split().count("True") == 2
+        assert run(own_server, apply_range).returncode == 0
 
     assert run(own_server, delete).returncode == 0
     assert run(own_server, "kubectl get shoots,cloudaccounts,squota,cloudprofiles -A -o name").stdout == ""

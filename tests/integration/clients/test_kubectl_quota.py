@@ -11,6 +11,7 @@ from pathlib import Path
 from unittest.mock import AsyncMock, Mock
 
 import pytest
+import yaml
 
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.encoding.codec import decode_json, decode_yaml
@@ -109,9 +110,13 @@ def replay(quota: Run, page: str, name: str, width: int) -> None:
 
 @pytest.mark.slow
 def test_the_transcript_in_the_tutorial(quota: Run, examples: ServerProcess) -> None:
+    ranges = "namespaces/garden-blue/shootlimitranges"
+    limit_range = yaml.safe_load((ROOT / "hack/examples/limit-range/workers.yaml").read_text())
+    assert examples.request("POST", ranges, limit_range).status_code == 201
     try:
         replay(quota, "docs/gardener/tutorial.md", "plugin-session", width=120)
     finally:
+        examples.request("DELETE", f"{ranges}/workers")
         examples.request("DELETE", "namespaces/garden-blue/quotarequests/demo")
 
 
