@@ -219,7 +219,7 @@ async def test_why_points_to_a_stored_minimum_that_does_not_fit(api: Api, server
 
     await asyncio.to_thread(kubectl_quota, [f"--kubeconfig={server.data_dir}/admin.kubeconfig", "why", "-f", str(file)])
 
-    assert mentions(capsys.readouterr().out, "worker", "lower", MIN)
+    assert mentions(capsys.readouterr().out, "worker", MAX, MIN)
 
 
 async def test_a_shoot_can_shrink_after_its_profile_has_dropped_the_provider(api: Api) -> None:
@@ -281,6 +281,7 @@ async def test_a_new_group_whose_defaults_fail_is_forbidden(api: Api, fields: Ob
     assert (updated.status, created.status) == (status, 422)
     assert updated.causes == created.causes
     assert f"{WORKER}.{field}" in dict(updated.causes)
+    assert not mentions(updated.message, "stored")
 
 
 async def test_an_unknown_volume_type_is_named_as_the_reason_for_a_missing_size(api: Api) -> None:

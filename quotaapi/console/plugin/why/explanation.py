@@ -95,7 +95,7 @@ def _largest_size(worker: Object) -> str:
     group = f"The worker group {worker['name']}"
     most = worker.get("largestAutoScalerMax")
     if most is None:
-        return f"{group} doesn't fit if you only change autoScalerMax. It may need a lower autoScalerMin too."
+        return f"{group} doesn't fit with any autoScalerMax at or above its autoScalerMin."
     if most == MAX_MACHINES:
         return f"{group} is not limited."
     return f"{group} fits with up to {counted(most, 'machine')}."
