@@ -112,6 +112,7 @@ def test_the_form_says_that_a_spent_budget_must_be_raised_first(site: Installati
     page.press("Extend the cluster")
 
     assert date_of(site, "shoot", name) < format_rfc3339(BACK)
+    page.shows(WARNING, f"garden-trial/{name}", "budget", "raised")
 
 
 @pytest.mark.parametrize("name", ["warn", "other-metric", "expire", "expire-long"])
@@ -129,3 +130,4 @@ def test_a_member_is_not_told_to_act_before_a_deadline_that_has_passed(site: Ins
 
     page.shows(WARNING, "budget", "raised", "soon")
     assert date_of(site, "shoot", "deadline")[:4] not in " ".join(page.texts(WARNING))
+    assert not mentions(page.text(), "before then")

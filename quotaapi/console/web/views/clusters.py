@@ -157,10 +157,11 @@ async def extend(visit: Visit) -> Screen:
     if start is not None and possible and visit.posted:
         with visit.attempt():
             await _extend(visit, shoot, _asked(visit.form.get("until", ""), start, bound))
-    elif start is not None:
+    if start is not None:
         usual = end_of_life(start, _USUAL_DAYS).astimezone(UTC)
         day = min(usual, bound.latest if bound else usual).date()
-        visit.form = {"until": day.isoformat()}
+        if not visit.posted:
+            visit.form = {"until": day.isoformat()}
         # Under a lifetime, a spent budget stops even the quota's owner from postponing the regular expiration.
         has_lifetime = any(candidate.days for candidate in bounds)
         if possible and has_lifetime and regular and expiration_on(day, start, bound) > regular:
