@@ -75,7 +75,7 @@ class Model:
         self.shoots = {name: shoot for name, shoot in self.shoots.items() if self.survives(shoot)}
 
     def survives(self, shoot: Shoot) -> bool:
-        has_reprieve = self.today == self.back and shoot.created < self.back and shoot.date < self.back
+        has_reprieve = self.today == self.back and shoot.date < self.back
         return shoot.date > self.today or has_reprieve
 
 
