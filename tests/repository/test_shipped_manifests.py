@@ -85,7 +85,7 @@ def unquoted_amounts(value: object, fields: set[str], parent: str = "") -> Itera
     if isinstance(value, list):
         for item in value:
             yield from unquoted_amounts(item, fields, parent)
-    elif isinstance(value, dict) and value.get("apiVersion", GROUP).startswith(GROUP):
+    elif isinstance(value, dict) and (value.get("apiVersion") or GROUP).startswith(GROUP):
         for key, item in value.items():
             if type(item) in (int, float) and fields & {parent, key}:
                 yield f"{key}: {item}"
