@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from admission.shoots.lifetimes import expiration_of
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from tests.helpers.clients.api import Api
 from tests.helpers.clients.rest_guide import needs_curl_and_jq
@@ -40,9 +42,9 @@ class Sponsor:
         path = f"namespaces/{PROJECT}/quotarequests/{quota}/approval"
         assert (await self.api.request("PATCH", path, {"decision": "Grant"})).status == 200
 
-    async def until_expires(self, day: int) -> None:
+    async def until_expires(self, day: int, name: str = "shoot") -> None:
         async def has_date() -> bool:
-            return expiration_of((await self.api.get("Shoot", PROJECT, "shoot")).body) == NOW + timedelta(days=day)
+            return expiration_of((await self.api.get("Shoot", PROJECT, name)).body) == NOW + timedelta(days=day)
 
         await until(has_date)
 
@@ -66,7 +68,10 @@ async def sponsor(tmp_path: Path, own_etcd_url: str) -> AsyncIterator[Sponsor]:
             yield Sponsor(api, clock, Workplace(tmp_path, server.data_dir / "admin.kubeconfig", PROJECT))
 
 
-async def test_usage_and_dates_carry_over_but_spending_does_not(sponsor: Sponsor) -> None:
+async def test_usage_and_dates_carry_over_but_extensions_and_spending_do_not(sponsor: Sponsor) -> None:
+    extended = a_shoot("extended", 0, namespace=PROJECT, binding="trial")
+    extended["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(NOW + timedelta(days=60))}
+    await sponsor.api.have(extended)
     sponsor.clock.set(NOW + timedelta(days=2))
     before = await sponsor.applied()
     await sponsor.api.delete("Quota", "garden-trial", OLD)
@@ -78,6 +83,7 @@ async def test_usage_and_dates_carry_over_but_spending_does_not(sponsor: Sponsor
         return [quota["metadata"]["name"] for quota in await sponsor.api.items("Quota")] == [NEW]
 
     await until(is_replaced)
+    await sponsor.until_expires(14, "extended")
     await sponsor.until_expires(14)
     after = await sponsor.applied()
     assert after["used"] == before["used"] == {"cpu": "2"}
