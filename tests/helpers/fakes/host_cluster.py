@@ -137,6 +137,7 @@ class Cluster:
 
     def __exit__(self, *_fault: object) -> None:
         self.go()
+        asyncio.run_coroutine_threadsafe(cancel_other_tasks(), self._loop).result(timeout=60)
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
         self._loop.close()
@@ -325,3 +326,11 @@ def _json(obj: Mapping[str, Any], status: int = 200) -> web.Response:
 
 def _missing(what: str) -> web.Response:
     return _json({"kind": "Status", "message": f"{what} not found", "code": 404}, 404)
+
+
+async def cancel_other_tasks() -> None:
+    """Ends the loop's remaining tasks, such as TLS handshakes, which closing a server leaves running."""
+    tasks = asyncio.all_tasks() - {asyncio.current_task()}
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)

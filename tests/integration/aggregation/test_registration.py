@@ -20,7 +20,7 @@ from quotaapi.cli.register.objects import ServiceLocation, path_of, registration
 from quotaapi.https.pki import LEAF
 from quotaapi.https.service_certificate import issue_service_certificate
 from tests.helpers.facts import mentions
-from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.fakes.host_cluster import Cluster, cancel_other_tasks
 from tests.helpers.network.pki import Pair
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.server.aggregated import Authorities, kubeconfig
@@ -61,6 +61,7 @@ def listening(pair: Pair) -> Iterator[int]:
         yield server.sockets[0].getsockname()[1]
     finally:
         loop.call_soon_threadsafe(server.close)
+        asyncio.run_coroutine_threadsafe(cancel_other_tasks(), loop).result(timeout=60)
         loop.call_soon_threadsafe(loop.stop)
         thread.join()
         loop.close()
