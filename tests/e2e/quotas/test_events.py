@@ -50,7 +50,8 @@ def test_each_event_is_created_once_across_a_change_of_leader(environment: Envir
     )
     due = f"{EXPIRATION}={datetime.now(UTC).isoformat()}"
     cluster.kubectl("annotate", "--overwrite", f"shoots.{GROUP}", "expired", "-n", namespace, due)
-    cluster.wait(lambda: ("quota", "NearLimit") in events(cluster, namespace))
+    # A replica that starts after the date would keep the Shoot for an hour.
+    cluster.wait(lambda: {("quota", "NearLimit"), ("expired", "Expired")} <= events(cluster, namespace).keys())
     with environment.replica:
         server.kill9()
         try:
