@@ -7,7 +7,7 @@ from apis.meta.api_group import ApiGroup
 from apis.meta.encoding.codec import encode
 from apis.meta.openapi.builder import OpenAPIConfig, build_v3
 from apis.meta.openapi.operations import definition_name
-from apis.meta.openapi.schemas import PRESERVE
+from apis.meta.openapi.schemas import PASSED_DOC
 from apis.meta.resource import Resource
 from apis.meta.values import Object
 from hack.site.markup import code_list, entry, prose, section
@@ -78,6 +78,7 @@ def _page(kind: str, schema: Object, facts: Mapping[str, str], query: Mapping[st
 def _entries(parent: Object, name: str, prefix: str, listed: dict[str, str]) -> Iterator[str]:
     """Yields the entry of one field, followed by those of the fields in it.
 
+    Fields that the server doesn't validate are only named, in the entry of the object that has them.
     Large objects are only listed once. `listed` maps the fields of those seen so far, as JSON, to their path.
     """
     schema = parent["properties"][name]
@@ -91,12 +92,15 @@ def _entries(parent: Object, name: str, prefix: str, listed: dict[str, str]) -> 
             paragraphs.append(f"*Each {noun}:* {about}")
         path += step
         schema = element
-    fields = schema.get("properties", {})
+    properties = schema.get("properties", {})
+    fields = {name: child for name, child in properties.items() if child.get("description") != PASSED_DOC}
+    if passed := sorted(properties.keys() - fields.keys()):
+        paragraphs.append(f"*Stored without validation:* {code_list(passed)}.")
     if "spec" in fields:
         kind = name[0].upper() + name[1:]
         yield entry(term, *paragraphs, f'See [{kind}](../fields.md "{kind}") for its fields.')
     elif len(fields) > _MAX_REPEATED_FIELDS and (first := listed.setdefault(_literal(fields), path)) != path:
-        yield entry(term, *paragraphs, f"It has the same fields as `{first}`.")
+        yield entry(term, *paragraphs, f"See `{first}` for its {'other ' if passed else ''}fields.")
     else:
         yield entry(term, *paragraphs)
         for child in fields:
@@ -124,8 +128,6 @@ def _description(schema: Object) -> str:
     if "default" in schema:
         sentences.append(f"Default: `{_literal(schema['default'])}`.")
     sentences += [template.format(schema[key]) for key, template in _LIMITS.items() if key in schema]
-    if PRESERVE in schema and "properties" in schema:
-        sentences.append("It can have other fields too.")
     return " ".join(filter(None, sentences))
 
 

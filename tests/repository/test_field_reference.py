@@ -37,3 +37,11 @@ def test_a_field_states_its_rule(pages: dict[str, str], kind: str, field: str, r
     (description,) = re.findall(rf"^`{re.escape(field)}` .*\n(.*)", pages[kind], re.MULTILINE)
 
     assert mentions(description, rule)
+
+
+def test_gardeners_other_fields_are_only_named(pages: dict[str, str]) -> None:
+    entries = re.findall(r"^`(spec\S*)` ", pages["Shoot"], re.MULTILINE)
+
+    assert "spec.addons.nginx-ingress.enabled" in entries
+    assert [entry for entry in entries if "maintenance" in entry or "taints" in entry] == []
+    assert mentions(pages["Shoot"], "`maintenance`", "`taints`")

@@ -74,6 +74,7 @@ def filled(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ServerPro
                 headers={"Content-Type": "application/yaml"},
             )
             assert answer.status_code == 201, f"{manifest.name}: {answer.text}"
+            assert "unknown field" not in answer.headers.get("Warning", ""), manifest.name
         yield server, etcd.endpoint
 
 

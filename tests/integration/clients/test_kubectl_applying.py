@@ -114,7 +114,7 @@ def test_a_file_can_be_applied_after_an_exported_copy(kubectl: Kubectl, namespac
 
 @pytest.fixture
 def applied(kubectl: Kubectl, namespace: str) -> Object:
-    """A shoot created by `kubectl apply`, with fields that are not in the schema."""
+    """A shoot created by `kubectl apply`, with fields that the server doesn't validate."""
     if kubectl.minor < OPENAPI_V3_MINOR:
         pytest.skip(f"kubectl computes patches by OpenAPI version 3 from 1.{OPENAPI_V3_MINOR} on")
     workers = [a_worker(name="one"), a_worker(name="two")]
@@ -154,7 +154,7 @@ def test_apply_keeps_the_fields_of_others_in_a_worker_group(kubectl, applied) ->
     }
 
 
-def test_apply_changes_fields_that_are_not_in_the_schema(kubectl, applied) -> None:
+def test_apply_changes_fields_that_are_not_validated(kubectl, applied) -> None:
     networks = {"internal": ["10.0.0.0/8"], "services": "10.1.0.0/16"}
     applied["spec"]["cloud"]["aws"]["networks"] = networks
 

@@ -62,7 +62,7 @@ def test_an_unknown_field_is_refused(kubectl, team) -> None:
     assert "nope" in said
 
 
-def test_a_misspelt_field_that_quotas_would_count_is_refused_or_gives_a_warning(kubectl, namespace) -> None:
+def test_a_misspelt_field_that_would_be_stored_is_refused_or_gives_a_warning(kubectl, namespace) -> None:
     """kubectl requests strict validation by default."""
     profile = a_profile(name=f"slip-{namespace}")
     profile["spec"]["aws"]["constraints"]["machineTypes"][0]["gpus"] = "8"

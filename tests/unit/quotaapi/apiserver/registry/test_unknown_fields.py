@@ -1,5 +1,6 @@
-"""Every kind of write reports unknown fields that look like a misspelt field that quotas count."""
+"""Every kind of write reports the unknown fields in the spec of a Shoot or CloudProfile."""
 
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -7,10 +8,13 @@ import pytest
 from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
 from apis.meta.encoding.codec import deep_copy
 from apis.meta.errors import StatusError
+from apis.meta.resource import Resource
+from apis.meta.schema.structural import ListOf, SchemaNode, Struct
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
 from tests.helpers.objects.builders import a_profile, a_shoot, a_worker
+from tests.helpers.status_errors import raises_status
 
 PATH = "spec.aws.constraints.machineTypes[0].gpus"
 TOLD = f'unknown field "{PATH}" (it is ignored; did you mean "gpu"?)'
@@ -39,7 +43,7 @@ async def test_a_create_refuses_it_when_strict() -> None:
 
 
 @pytest.mark.parametrize(("validation", "warnings"), [("Warn", (TOLD,)), ("Ignore", ())])
-async def test_without_strict_validation_a_near_miss_is_kept(validation: str, warnings: tuple[str, ...]) -> None:
+async def test_without_strict_validation_an_unknown_field_is_kept(validation: str, warnings: tuple[str, ...]) -> None:
     rig = Rig(CLOUD_PROFILE)
 
     written = await rig.create(misspelt(), field_validation=validation)
@@ -48,19 +52,15 @@ async def test_without_strict_validation_a_near_miss_is_kept(validation: str, wa
     assert machine(rig)["gpus"] == "8"
 
 
-async def test_a_put_warns_about_its_near_misses_even_if_they_are_stored() -> None:
+async def test_a_put_may_keep_a_stored_unknown_field() -> None:
     rig = Rig(CLOUD_PROFILE)
     await rig.create(misspelt(), field_validation="Ignore")
     version = str(rig.backend.records[rig.key("a")].resource_version)
 
-    with pytest.raises(StatusError) as caught:
-        await rig.update(misspelt(resourceVersion=version), field_validation="Strict")
-
-    assert caught.value.code == 400
-    assert mentions(caught.value.message, PATH, '"gpu"')
+    assert (await rig.update(misspelt(resourceVersion=version), field_validation="Strict")).warnings == ()
 
 
-async def test_a_patch_warns_only_about_near_misses_that_it_adds() -> None:
+async def test_a_patch_reports_only_the_unknown_fields_that_it_adds() -> None:
     rig = Rig(CLOUD_PROFILE)
     await rig.create(misspelt(), field_validation="Ignore")
     label = merging({"metadata": {"labels": {"a": "b"}}})
@@ -79,28 +79,27 @@ async def test_a_patch_warns_only_about_near_misses_that_it_adds() -> None:
         return obj
 
     assert (await rig.patch("a", label, field_validation="Strict")).warnings == ()
-    for transform, meant in ((more, '"gpu"'), (other, '"usable"')):
-        with pytest.raises(StatusError, match=meant) as caught:
-            await rig.patch("a", transform, field_validation="Strict")
-        assert caught.value.code == 422
-    assert (await rig.patch("a", rename, field_validation="Strict")).warnings == ()
+    with pytest.raises(StatusError, match='"usable"') as caught:
+        await rig.patch("a", other, field_validation="Strict")
+    assert caught.value.code == 400
+    for transform in (more, rename):
+        assert (await rig.patch("a", transform, field_validation="Strict")).warnings == ()
     assert mentions((await rig.patch("a", other)).warnings[0], '"usable"')
 
 
 @pytest.mark.parametrize("exists", [False, True])
-async def test_an_apply_warns_about_near_misses_in_its_configuration(exists: bool) -> None:
+async def test_an_apply_refuses_unknown_fields_unless_they_are_stored(exists: bool) -> None:
     rig = Rig(CLOUD_PROFILE)
     if exists:
         await rig.create(a_profile(name="a"))
 
     with pytest.raises(StatusError) as caught:
-        await rig.apply(misspelt(), "me", force=True, field_validation="Strict")
-    written = await rig.apply(misspelt(), "me", force=True)
+        await rig.apply(misspelt(), "me", force=True)
     silent = await rig.apply(misspelt(), "me", force=True, field_validation="Ignore")
+    again = await rig.apply(misspelt(), "me", force=True, field_validation="Strict")
 
     assert (caught.value.code, caught.value.message) == (400, REFUSED)
-    assert written.warnings == (TOLD,)
-    assert silent.warnings == ()
+    assert silent.warnings == again.warnings == ()
     assert machine(rig)["gpus"] == "8"
 
 
@@ -139,8 +138,8 @@ async def test_workers_of_shoots(change: dict[str, Any], path: str, meant: str) 
     assert mentions(warning, path, meant)
 
 
-async def test_other_fields_of_a_shoot_are_not_near_misses() -> None:
-    more = {"maxSurge": 1, "labels": {}, "taints": [], "zones": [], "kubelet": {}, "volumes": []}
+async def test_gardeners_other_fields_are_not_reported() -> None:
+    more = {"maxSurge": 1, "labels": {}, "taints": [], "kubelet": {}}
     shoot = a_shoot(name="a", namespace=NAMESPACE, workers=[{**a_worker(), **more}])
 
     assert (await Rig(SHOOT).create(shoot, field_validation="Strict")).warnings == ()
@@ -170,8 +169,8 @@ async def test_a_case_variant_of_a_declared_field_is_always_refused(cloud: Objec
     shoot = a_shoot(name="a", namespace=NAMESPACE)
     shoot["spec"]["cloud"] |= cloud
 
-    # Strict decoding comes first, and refuses the variant of a charged field as a near miss.
-    refusal = 'Forbidden: .*case-sensitive|"maxSurge"'
+    # Strict decoding comes first, and refuses the variant as an unknown field.
+    refusal = "Forbidden: .*case-sensitive|strict decoding error"
     with pytest.raises(StatusError, match=refusal):
         await Rig(SHOOT).create(shoot, field_validation=validation)
 
@@ -186,7 +185,7 @@ async def test_a_stored_case_variant_may_stay_but_not_change() -> None:
         await rig.patch("a", merging({"spec": {"cloud": {"AWS": {"workers": []}}}}))
 
 
-async def test_data_volumes_get_one_warning_that_they_count_for_nothing() -> None:
+async def test_data_volumes_get_one_warning() -> None:
     rig = Rig(SHOOT)
     worker = a_worker() | {"dataVolumes": [{"name": "data", "size": "16Ti"}]}
 
@@ -194,5 +193,64 @@ async def test_data_volumes_get_one_warning_that_they_count_for_nothing() -> Non
     labelled = await rig.patch("a", merging({"metadata": {"labels": {"a": "b"}}}))
 
     [warning] = created.warnings
-    assert mentions(warning, f"{WORKER}.dataVolumes", "ignored")
+    assert mentions(warning, f"{WORKER}.dataVolumes", "unknown")
     assert labelled.warnings == ()
+
+
+def with_worker(**more: object) -> Object:
+    return a_shoot(name="a", namespace=NAMESPACE, workers=[a_worker() | more])
+
+
+async def test_the_error_says_once_what_to_do_about_names_that_resemble_no_field() -> None:
+    with pytest.raises(StatusError) as caught:
+        await Rig(SHOOT).create(with_worker(replicas=9, colour="red"), field_validation="Strict")
+
+    message = caught.value.message
+    assert mentions(message, f"{WORKER}.replicas", f"{WORKER}.colour")
+    assert (message.count("indentation"), message.count("annotations")) == (1, 1)
+
+
+def misplaced(node: SchemaNode, path: str) -> Iterator[tuple[str, object]]:
+    """Yields a value with one unknown field for each object in the schema, together with that field's path."""
+    if isinstance(node, ListOf):
+        yield from ((inner, [value]) for inner, value in misplaced(node.items, f"{path}[0]"))
+    elif isinstance(node, Struct):
+        yield f"{path}.stray", {"stray": 1}
+        for name, child in node.known_fields().items():
+            yield from ((inner, {name: value}) for inner, value in misplaced(child, f"{path}.{name}"))
+
+
+@pytest.mark.parametrize("resource", [SHOOT, CLOUD_PROFILE], ids=lambda resource: resource.kind)
+async def test_a_patch_gets_a_400_for_an_unknown_field_anywhere_in_the_spec(resource: Resource) -> None:
+    rig = Rig(resource)
+    await rig.create(with_worker() if resource is SHOOT else a_profile(name="a"))
+
+    for path, spec in misplaced(resource.schema.declaration.fields["spec"], "spec"):
+        with raises_status(400, path):
+            await rig.patch("a", merging({"spec": spec}), field_validation="Strict")
+
+
+async def test_a_shoot_with_a_field_of_its_own_can_be_updated_in_every_way() -> None:
+    rig = Rig(SHOOT)
+    await rig.create(with_worker(colour="red"), field_validation="Ignore")
+    strict = {"field_validation": "Strict"}
+
+    written = [
+        await rig.apply(with_worker(colour="red", autoScalerMax=2), "me", force=True, **strict),
+        await rig.patch("a", merging({"metadata": {"labels": {"a": "b"}}}), **strict),
+        await rig.update(rig.objects["a"] | {"status": {"seed": "east"}}, subresource="status", **strict),
+        await rig.update(rig.objects["a"], **strict),
+    ]
+
+    assert [each.warnings for each in written] == [()] * 4
+    assert rig.objects["a"]["spec"] == with_worker(colour="red", autoScalerMax=2)["spec"]
+
+
+async def test_a_status_update_ignores_the_spec() -> None:
+    rig = Rig(SHOOT)
+    await rig.create(with_worker())
+    outdated = with_worker(colour="red") | {"status": {"seed": "east"}}
+
+    await rig.apply(outdated, "provisioner", subresource="status", field_validation="Strict")
+
+    assert (rig.objects["a"]["spec"], rig.objects["a"]["status"]["seed"]) == (with_worker()["spec"], "east")
