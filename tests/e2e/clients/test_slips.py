@@ -7,12 +7,13 @@ from uuid import uuid4
 import pytest
 
 from apis.meta.encoding.codec import decode_yaml, encode, encode_yaml
+from apis.meta.fieldmanager.apply import LAST_APPLIED
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object
 from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.people import Hands
 from tests.helpers.kubernetes.project import Project, a_project
-from tests.helpers.objects.builders import a_profile, a_worker
+from tests.helpers.objects.builders import a_profile, a_quota, a_worker
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -115,3 +116,24 @@ def test_changing_gardeners_sections_keeps_another_clients_group(project: Projec
     expected["cloud"]["aws"]["workers"].append(added)
     assert project.shoot()["spec"] == expected
     assert "warning" not in told.lower()
+
+
+@pytest.mark.parametrize("verb", ["apply", "patch"])
+def test_a_machine_type_can_be_taken_out_of_a_quota(project: Project, verb: str) -> None:
+    sponsor = Hands(project.cluster, project.sponsor, project.quota_namespace)
+    gpu_shoot = encode(project.manifest(a_worker(machine="gpu")))
+    project.edit_quota(machineTypes=["small", "gpu"])
+    assert project.as_admin("create", "--dry-run=server", "-f-", stdin=gpu_shoot) == ""
+
+    if verb == "apply":
+        assert sponsor("annotate", "squota/trial", f"{LAST_APPLIED}-") == ""  # As if `kubectl create` had made it.
+        quota = a_quota(name="trial", namespace=project.quota_namespace, scope="project", metrics={"cpu": "200"})
+        quota["spec"]["machineTypes"] = ["small"]
+        assert sponsor("apply", "-f-", stdin=encode(quota)) == ""
+    else:
+        assert sponsor("patch", "squota/trial", "-p", '{"spec": {"machineTypes": ["small"]}}') == ""
+
+    stored = project.cluster.get("squota", "trial", "-n", project.quota_namespace)
+    assert stored["spec"]["machineTypes"] == ["small"]
+    told = project.as_admin("create", "-f-", stdin=gpu_shoot)
+    assert mentions(told, "Forbidden", "spec.cloud.aws.workers[0].machineType"), told
