@@ -1,17 +1,23 @@
 """What holds for every shoot and every price list."""
 
-from hypothesis import given
+from collections.abc import Iterator, Sequence
+from itertools import permutations
+
+import pytest
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from admission.shoots.limit_ranges.limit_ranges import parse_limit_range
 from admission.shoots.limit_ranges.limits import violations
 from admission.shoots.prices.charges import ResourceUsage, ShootUsage
 from admission.shoots.prices.demand import is_reduction, same_demand
-from apis.meta.types.quantity import nanos_of
+from admission.shoots.prices.metric_evaluators import EVALUATORS, MetricEvaluator
+from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
 from tests.helpers.objects.admission_examples import charge_by
-from tests.helpers.objects.builders import a_shoot
+from tests.helpers.objects.builders import a_shoot, a_worker
+from tests.helpers.objects.trial_metrics import LARGEST_GROUP, WORKER_GROUPS, added_metrics
 
 MACHINES = ("small", "large", "gpu")
 VOLUMES = ("gp2", "io1")
@@ -40,15 +46,106 @@ workers = st.fixed_dictionaries(
 )
 pools = st.lists(workers, max_size=4)
 
+FULL_PROFILE: Object = {
+    "metadata": {"name": "p"},
+    "spec": {
+        "aws": {
+            "constraints": {
+                "machineTypes": [
+                    {"name": "small", "cpu": "2", "gpu": "0", "memory": "8Gi", "pricePerHour": "1"},
+                    {"name": "large", "cpu": "64", "gpu": "0", "memory": "256Gi", "pricePerHour": "2"},
+                    {"name": "gpu", "cpu": "4", "gpu": "1", "memory": "61Gi", "pricePerHour": "3"},
+                ],
+                "volumeTypes": [
+                    {"name": "gp2", "class": "standard", "pricePerGiHour": "1m"},
+                    {"name": "io1", "class": "premium", "pricePerGiHour": "2m"},
+                ],
+            }
+        }
+    },
+}
+FULL_POOLS = [
+    a_worker(machine="small", volume="gp2", size="400Gi", minimum=0, maximum=1),
+    a_worker(machine="large", volume="io1", size="100Gi", minimum=0, maximum=4),
+    a_worker(machine="gpu", volume="io1", size="20Gi", minimum=0, maximum=2),
+]
+"""With `FULL_PROFILE`, these worker groups use every metric that counts for each machine."""
 
-def charged(workers: list[Object], profile: Object, *, nginx: bool = False) -> dict[str, int]:
-    found = charge_by(a_shoot(workers=workers, nginx=nginx), profile).charge
+
+def charged(workers: list[Object], profile: Object) -> dict[str, int]:
+    found = charge_by(a_shoot(workers=workers), profile).charge
     return {metric: nanos_of(text) for metric, text in found.items()}
 
 
 def of_machines(charges: dict[str, int]) -> dict[str, int]:
     """Without what counts once for a shoot."""
-    return {m: n for m, n in charges.items() if m not in ("shoots", "loadbalancer")}
+    per_shoot = {evaluator.metric for evaluator in EVALUATORS if evaluator.per_shoot}
+    return {metric: amount for metric, amount in charges.items() if metric not in per_shoot}
+
+
+def resized(worker: Object, machines: int, gibibytes: int = 0) -> Object:
+    """Returns a group with another number of machines. Its volumes keep their size if `gibibytes` is 0."""
+    return worker | {"autoScalerMax": machines} | ({"volumeSize": f"{gibibytes}Gi"} if gibibytes else {})
+
+
+def size_of(worker: Object) -> tuple[int, int]:
+    """Returns a group's number of machines, and the size of each volume in Gi."""
+    return worker["autoScalerMax"], int(worker["volumeSize"].removesuffix("Gi"))
+
+
+def changes_of_one(worker: Object) -> Iterator[list[Object]]:
+    """Yields the groups that replace a group when it is removed, split, resized or given another type."""
+    machines, gibibytes = size_of(worker)
+    yield []
+    yield [resized(worker, machines // 2), resized(worker, machines - machines // 2)]
+    yield [resized(worker, machines + 1)]
+    yield [resized(worker, machines, gibibytes + 1)]
+    yield [resized(worker, 1, machines * gibibytes)]
+    yield [worker | {"maxSurge": 3}]
+    yield [worker | {"name": "renamed", "autoScalerMin": machines}]
+    yield from ([worker | {"machineType": name}] for name in MACHINES if name != worker["machineType"])
+    yield from ([worker | {"volumeType": name}] for name in VOLUMES if name != worker["volumeType"])
+
+
+def changes_of_two(first: Object, second: Object) -> Iterator[list[Object]]:
+    """Yields the groups that replace two groups when they are merged, or trade machines or volumes."""
+    machines, gibibytes = size_of(first)
+    other_machines, other_gibibytes = size_of(second)
+    yield [resized(first, machines + other_machines)]
+    yield [resized(first, other_machines), resized(second, machines)]
+    yield [resized(first, machines, other_gibibytes), resized(second, other_machines, gibibytes)]
+    if machines and other_machines:
+        # Each volume type keeps its storage, but it is divided among the other group's machines.
+        yield [
+            resized(first, machines, other_machines * other_gibibytes // machines)
+            | {"volumeType": second["volumeType"]},
+            resized(second, other_machines, machines * gibibytes // other_machines)
+            | {"volumeType": first["volumeType"]},
+        ]
+
+
+def related_pairs(workers: list[Object]) -> Iterator[tuple[Object, Object]]:
+    """Yields the new and the old shoot for each small change to `workers`, and for undoing that change.
+
+    Two independent shoots would hardly ever have the same demand, or differ in just one total.
+    """
+    shoot = a_shoot(workers=workers)
+    variants = [a_shoot(workers=workers, nginx=True), a_shoot(workers=workers[::-1])]
+    for index, worker in enumerate(workers):
+        others = workers[:index] + workers[index + 1 :]
+        variants += (a_shoot(workers=others + new) for new in changes_of_one(worker))
+    for first, second in permutations(range(len(workers)), 2):
+        others = [worker for index, worker in enumerate(workers) if index not in (first, second)]
+        variants += (a_shoot(workers=others + new) for new in changes_of_two(workers[first], workers[second]))
+    for variant in variants:
+        yield variant, shoot
+        yield shoot, variant
+
+
+def increased(new: Object, old: Object, profile: Object) -> set[str]:
+    """Returns the metrics for which `new` is charged more than `old`."""
+    before = charge_by(old, profile).nanos
+    return {metric for metric, amount in charge_by(new, profile).nanos.items() if amount > before.get(metric, 0)}
 
 
 @given(profiles(), pools, pools)
@@ -66,14 +163,41 @@ def test_a_charge_is_linear_in_the_machines(profile: Object, worker: Object, n: 
     assert many == {metric: amount * n for metric, amount in one.items()}
 
 
-@given(profiles(), pools, pools, st.booleans(), st.booleans())
+def test_the_fixed_example_uses_every_metric_of_machines() -> None:
+    """The properties of `is_reduction` and `same_demand` say nothing about a metric that is always zero."""
+    machines = charge_by(a_shoot(workers=FULL_POOLS), FULL_PROFILE).machines
+    unused = [
+        evaluator.metric
+        for evaluator in EVALUATORS
+        if evaluator.per_machine and not any(map(evaluator.per_machine, machines))
+    ]
+    assert not unused, "extend FULL_POOLS or FULL_PROFILE, and vary the metric's fields in changes_of_one"
+
+
+def test_the_fixed_example_has_a_change_that_only_increases_the_number_of_volumes() -> None:
+    """One large volume becomes four small ones, which the totals of machines and storage don't show."""
+    volumes = MetricEvaluator("example.com/volumes.<class>", per_machine=lambda _machine: NANOS)
+    totals = {"cpu", "gpu", "memory", "machines", "storage.standard", "storage.premium"}
+    with added_metrics(volumes):
+        increases = [increased(new, old, FULL_PROFILE) for new, old in related_pairs(FULL_POOLS)]
+    assert any("example.com/volumes.standard" in metrics and not metrics & totals for metrics in increases)
+
+
+# A trial metric rules out some shortcuts, which could hide that they miss a real one. So the real table is checked too.
+with_each_table = pytest.mark.parametrize("trial", [(), (WORKER_GROUPS, LARGEST_GROUP)], ids=["real", "extended"])
+
+
+@with_each_table
+@given(profile=profiles(), workers=pools, unrelated=pools)
+@example(profile=FULL_PROFILE, workers=FULL_POOLS, unrelated=[])
 def test_a_reduction_never_raises_a_charge(
-    profile: Object, old: list[Object], new: list[Object], had: bool, has: bool
+    trial: Sequence[MetricEvaluator], profile: Object, workers: list[Object], unrelated: list[Object]
 ) -> None:
-    if is_reduction(a_shoot(workers=new, nginx=has), a_shoot(workers=old, nginx=had)):
-        before = charged(old, profile, nginx=had)
-        after = charged(new, profile, nginx=has)
-        assert all(amount <= before.get(metric, 0) for metric, amount in after.items())
+    with added_metrics(*trial):
+        for new, old in (*related_pairs(workers), (a_shoot(workers=unrelated), a_shoot(workers=workers))):
+            if is_reduction(new, old):
+                missed = increased(new, old, profile)
+                assert not missed, 'see "Add a quota metric for Shoots" in CONTRIBUTING.md'
 
 
 @given(profiles(), pools, st.data())
@@ -88,10 +212,16 @@ def test_shrinking_pools_and_dropping_some_is_a_reduction(
     assert all(amount <= before.get(metric, 0) for metric, amount in after.items())
 
 
-@given(profiles(), pools, pools)
-def test_the_same_demand_is_charged_the_same(profile: Object, a: list[Object], b: list[Object]) -> None:
-    if same_demand(a_shoot(workers=a), a_shoot(workers=b)):
-        assert charged(a, profile) == charged(b, profile)
+@with_each_table
+@given(profile=profiles(), workers=pools)
+@example(profile=FULL_PROFILE, workers=FULL_POOLS)
+def test_the_same_demand_is_charged_the_same(
+    trial: Sequence[MetricEvaluator], profile: Object, workers: list[Object]
+) -> None:
+    with added_metrics(*trial):
+        for new, old in related_pairs(workers):
+            if same_demand(new, old):
+                assert charge_by(new, profile).nanos == charge_by(old, profile).nanos
 
 
 @given(profiles(), pools)

@@ -13,7 +13,8 @@ from typing import Any
 
 from admission.shoots.limit_ranges.limit_ranges import LimitRange, LimitRangeItem, by_name
 from admission.shoots.prices.charges import ResourceUsage, ShootUsage, requests_and_limits
-from admission.shoots.prices.demand import Demand, WorkerPool, demand_of
+from admission.shoots.prices.demand import demand_of
+from admission.shoots.prices.metric_evaluators import Demand, WorkerPool, per_shoot_usage
 from admission.shoots.prices.pricing import TypesNotOffered
 from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.meta.storage.record import Record
@@ -175,7 +176,7 @@ def _decimal(numerator: int, denominator: int) -> str:
 
 def _bounded(shoot: Object) -> tuple[object, ...]:
     demand = demand_of(shoot)
-    return demand.provider, demand.load_balancers, sorted(map(_pool_key, demand.pools))
+    return demand.provider, per_shoot_usage(demand), sorted(map(_pool_key, demand.pools))
 
 
 def _pool_key(pool: WorkerPool) -> tuple[str, str, int, int, int]:

@@ -4,54 +4,31 @@ The demand does not depend on prices.
 
 A pool's charge only depends on the resources that it asks for. The pool's name, autoScalerMin, labels,
 annotations and position in the list do not affect the charge.
+
+`same_demand` and `is_reduction` call the evaluators of the metrics that count once per shoot. The other metrics
+need a price list, so machines and volumes are compared instead. `tests/property/test_charges.py` checks that this
+is enough.
 """
 
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from admission.shoots.prices.metric_evaluators import Demand, WorkerPool, per_shoot_usage
 from admission.shoots.prices.price_lists import nanos
 from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, PROVIDERS
 from apis.meta.field_errors import MAX_ERRORS, FieldError, not_supported
 from apis.meta.types.units import Nanos
-from apis.meta.values import Object, valueclass
+from apis.meta.values import Object
 
 TypeName = tuple[str, str]
 """Identifies a machine type or a volume type, for example `("machineType", "m4.large")`."""
 
 
-@valueclass
-class WorkerPool:
-    """A shoot's worker pool, found at the field path `path`. String fields that aren't set are empty.
-
-    `volume_size` is in nanos (10^-9) of bytes. It is None if it isn't set, or if the machine type includes
-    the volume.
-
-    `charged` is the number of machines that count against quotas. This is `maximum` plus the extra machines
-    of a rolling update (`maxSurge`), except that the first extra machine is free.
-    """
-
-    path: str
-    name: str
-    machine_type: str
-    volume_type: str
-    volume_size: Nanos | None
-    minimum: int
-    maximum: int
-    charged: int
-
-
-@valueclass
-class Demand:
-    """The parts of a shoot that its charge depends on. `provider` is empty if the shoot names none."""
-
-    profile: str
-    provider: str
-    pools: tuple[WorkerPool, ...]
-    load_balancers: int
-
-
 def demand_of(shoot: Object) -> Demand:
-    """Extracts the fields that determine a shoot's charge. The shoot must be valid."""
+    """Extracts the fields that determine a shoot's charge. The shoot must be valid.
+
+    It must only read `spec`, because an update that keeps the spec is assumed to keep the charge.
+    """
     cloud = shoot["spec"]["cloud"]
     provider = provider_of(cloud)
     workers = (cloud[provider] or {}).get("workers") or () if provider else ()
@@ -88,11 +65,11 @@ def nginx_enabled(shoot: Object) -> bool:
 
 def same_demand(new: Object, old: Object) -> bool:
     """Returns whether two versions of a shoot have the same charge, given the same prices. Both must be valid."""
-    if _charged_fields(new) == _charged_fields(old):
+    if new["spec"] == old["spec"]:
         return True
     a = demand_of(new)
     b = demand_of(old)
-    if (a.provider, a.load_balancers) != (b.provider, b.load_balancers):
+    if a.provider != b.provider or per_shoot_usage(a) != per_shoot_usage(b):
         return False
     return _by_type(a) == _by_type(b)
 
@@ -101,12 +78,12 @@ def is_reduction(new: Object, old: Object) -> bool:
     """Returns whether an update from `old` to `new` only shrinks a shoot or leaves its size unchanged.
 
     Three things must not increase: the number of machines of each machine type, the storage of each volume
-    type, and the number of load balancers. The charge then can't increase either, whatever the prices are. An
-    update that adds a new type is never a reduction.
+    type, and the metrics that count once per shoot, such as load balancers. The charge then can't increase either,
+    whatever the prices are. An update that adds a new type is never a reduction.
     """
     a = demand_of(new)
     b = demand_of(old)
-    if a.provider != b.provider or a.load_balancers > b.load_balancers:
+    if a.provider != b.provider or not _within(per_shoot_usage(a), per_shoot_usage(b)):
         return False
     machines, storage = _totals(a)
     old_machines, old_storage = _totals(b)
@@ -166,13 +143,6 @@ def _charged_machines(worker: Mapping[str, Any]) -> int:
 
 def _size(value: object) -> Nanos | None:
     return None if value is None else nanos(value)
-
-
-def _charged_fields(shoot: Object) -> tuple[object, bool]:
-    cloud = shoot["spec"]["cloud"]
-    provider = provider_of(cloud)
-    workers = (cloud[provider] or {}).get("workers") if provider else None
-    return (provider, workers), nginx_enabled(shoot)
 
 
 def _by_type(demand: Demand) -> dict[tuple[str, str, int | None], int]:

@@ -5,13 +5,43 @@ Amounts are integers in nanos (value * 10**9), so nothing is ever rounded.
 
 from collections.abc import Callable
 
-from admission.shoots.prices.demand import Demand
 from apis.garden.v1beta1.common.metric_names import COST, METRICS
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import valueclass
 
 _CLASS = "<class>"
+
+
+@valueclass
+class WorkerPool:
+    """A shoot's worker pool, found at the field path `path`. String fields that aren't set are empty.
+
+    `volume_size` is in nanos (10^-9) of bytes. It is None if it isn't set, or if the machine type includes
+    the volume.
+
+    `charged` is the number of machines that count against quotas. This is `maximum` plus the extra machines
+    of a rolling update (`maxSurge`), except that the first extra machine is free.
+    """
+
+    path: str
+    name: str
+    machine_type: str
+    volume_type: str
+    volume_size: Nanos | None
+    minimum: int
+    maximum: int
+    charged: int
+
+
+@valueclass
+class Demand:
+    """The parts of a shoot that its charge depends on. `provider` is empty if the shoot names none."""
+
+    profile: str
+    provider: str
+    pools: tuple[WorkerPool, ...]
+    load_balancers: int
 
 
 @valueclass
@@ -74,3 +104,10 @@ def add_shoot(totals: dict[str, Nanos], demand: Demand) -> None:
     for evaluator in EVALUATORS:
         if evaluator.per_shoot is not None:
             totals[evaluator.metric] = totals.get(evaluator.metric, ZERO) + evaluator.per_shoot(demand)
+
+
+def per_shoot_usage(demand: Demand) -> dict[str, Nanos]:
+    """Returns the usage of each metric that counts once per shoot, including those that are zero."""
+    totals: dict[str, Nanos] = {}
+    add_shoot(totals, demand)
+    return totals
