@@ -161,18 +161,13 @@ line_items = st.dictionaries(
 )
 
 
-@given(histories(), queries, st.sampled_from([1, 1000]), st.none() | owners, st.data())
-def test_stored_runs_give_the_same_bill_by_cluster_as_days(
-    history: Dates, query: BillQuery, max_rows: int, constant: Owners | None, data: st.DataObject
-) -> None:
+def bills_by_cluster(history: Dates, query: BillQuery, max_rows: int) -> list[Object]:
+    """Returns the bill that is added up from the stored runs, and the bill that is added up day by day."""
     query = replace(query, group_by="cluster", metrics=frozenset({"cost"}))
     by_key = defaultdict[str, list[Day]](list)
     for when, (days, _) in history.items():
         for account, day in days.items():
-            if "/" not in account:
-                drawn = dict(sorted(data.draw(line_items).items()))
-                days[account] = replace(day, items=drawn, owners=constant or day.owners)
-            by_key[month_key(when, account)].append(days[account])
+            by_key[month_key(when, account)].append(day)
     records = [Record(key, 1, 0, body) for stored in by_key.items() for key, body in encode_days(*stored).items()]
     by_days = BillSums(query)
     by_runs = BillSums(query)
@@ -185,10 +180,42 @@ def test_stored_runs_give_the_same_bill_by_cluster_as_days(
             for runs in MonthSpending(first, last, {}, of_month, records).runs(query.has_metric):
                 by_runs.add_runs(runs)
 
-    fast, slow = (
-        (list(map(sums.row, sums.lines())), sums.total(), list(sums.days()), sums.warnings)
+    return [
+        {
+            "rows": list(map(sums.row, sums.lines())),
+            "total": sums.total(),
+            "days": list(sums.days()),
+            "warnings": sums.warnings,
+        }
         for sums in (by_runs, by_days)
-    )
+    ]
+
+
+@given(histories(), queries, st.sampled_from([1, 1000]), st.none() | owners, st.data())
+def test_stored_runs_give_the_same_bill_by_cluster_as_days(
+    history: Dates, query: BillQuery, max_rows: int, constant: Owners | None, data: st.DataObject
+) -> None:
+    for days, _ in history.values():
+        for account, day in days.items():
+            if "/" not in account:
+                drawn = dict(sorted(data.draw(line_items).items()))
+                days[account] = replace(day, items=drawn, owners=constant or day.owners)
+
+    fast, slow = bills_by_cluster(history, query, max_rows)
+
+    assert fast == slow
+
+
+def test_a_day_that_cost_nothing_is_listed_even_if_its_cluster_gets_no_row() -> None:
+    history: Dates = {}
+    for when, cluster in zip(DATES, ("east", "west"), strict=False):
+        free = {LineItem(cluster, "cpu").encode(): (NanoHours(1), NanoHours(0))}
+        history[when] = {"a": Day(when, {"cpu": NanoHours(1)}, Owners(()), free)}, {}
+
+    fast, slow = bills_by_cluster(history, WHOLE, max_rows=1)
+
+    assert [row["name"] for row in fast["rows"]] == ["east"]
+    assert [day["date"] for day in fast["days"]] == ["2026-01-30", "2026-01-31"]
     assert fast == slow
 
 
