@@ -89,13 +89,20 @@ def test_a_foreign_value_is_refused(foreign: bytes) -> None:
         records.decode("k", 5, foreign)
 
 
-@given(st.binary())
-def test_any_value_is_either_decoded_or_unreadable(stored: bytes) -> None:
-    try:
-        records.decode("k", 5, stored)
-    except UnreadableRecord:
-        return
-    assert stored.startswith(b'{"v":6,"p":"')
+@given(headers, st.binary(), st.binary(), st.integers(0, 255))
+def test_any_value_is_either_decoded_or_unreadable(header: Header, body: bytes, foreign: bytes, byte: int) -> None:
+    """Random bytes are never a record, so this also cuts records short, and damages each byte of their write IDs."""
+    whole = value(header, body)
+    damaged = [whole[:index] + bytes([byte]) + whole[index + 1 :] for index in range(records.WRITE_ID_BYTES)]
+    shortened = [whole[:length] for length in range(len(whole))]
+    for stored in (foreign, whole, *damaged, *shortened):
+        try:
+            decoded = records.decode("k", 5, stored)
+        except UnreadableRecord:
+            continue
+        assert stored.startswith(b'{"v":6,"p":"%03d' % decoded.position)
+        assert decoded.header == header
+        assert body.startswith(decoded.body)
 
 
 def test_twenty_thousand_records_fit_their_memory_budget() -> None:

@@ -3,7 +3,7 @@
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from apis.meta.storage.record import Header
@@ -58,10 +58,17 @@ def test_a_group_is_within_its_limits_and_its_members_do_not_conflict(given_tran
                     assert one.transaction.guards[k] == other.transaction.guards[k]
 
 
-@given(st.lists(transactions, max_size=20))
-def test_transactions_with_a_shared_key_keep_their_order(given_transactions: list[Transaction]) -> None:
+small_creates = st.sets(st.sampled_from("abcdefghijklmnop"), min_size=1, max_size=2).map(
+    lambda keys: create(*sorted(keys))
+)
+
+
+@given(st.lists(small_creates | transactions, min_size=12, max_size=20), st.booleans())
+@example([create("a"), create("a", "b"), create("b"), create("c")], False)
+def test_transactions_with_a_shared_key_keep_their_order(given_transactions: list[Transaction], is_small: bool) -> None:
+    """A transaction can only overtake another while the group has space left, so many of these have few keys."""
     members = [waiting(transaction) for transaction in given_transactions]
-    group, left = next_group(members, SMALL)
+    group, left = next_group(members, SMALL if is_small else TxnLimits())
     place = {id(m): n for n, m in enumerate(members)}
     for late in group.members:
         for early in left:
