@@ -63,9 +63,9 @@ def make_request(
     if not served:
         message = message._replace(version=HttpVersion11)  # Used in the response's status line.
     if message.upgrade:
-        # Like Go's server, we ignore an offer to upgrade the protocol and respond with HTTP/1.1. The
-        # connection must then be closed, because aiohttp's parser drops the data that arrived with the
-        # request, and would mistake the remaining data for the start of a new request.
+        # Unless a watch asks for a WebSocket, we ignore an offer to upgrade the protocol, like Go's server, and
+        # respond with HTTP/1.1. The connection must then be closed, because aiohttp's parser drops the data that
+        # arrived with the request, and would mistake the remaining data for the start of a new request.
         message = message._replace(should_close=True)
     request = Request(message, payload, protocol, writer, task, task.get_loop())
     if not served:
@@ -87,6 +87,8 @@ class ServerConnection(web.RequestHandler):
 
     _header_timer: asyncio.TimerHandle | None = None
     _unread_timer: asyncio.TimerHandle | None = None
+    remaining_input_bytes: int | None = None
+    """How much more the client may send before its connection is closed, or None if there is no limit."""
 
     def __init__(self, server: web.Server, unauthenticated: UnauthenticatedConnections, **options: Any) -> None:
         super().__init__(server, **options)
@@ -137,6 +139,11 @@ class ServerConnection(web.RequestHandler):
         super().resume_writing()
 
     def data_received(self, data: bytes) -> None:
+        if self.remaining_input_bytes is not None:
+            self.remaining_input_bytes -= len(data)
+            if self.remaining_input_bytes < 0:
+                self.abort()
+                return
         requests_before = self._request_count
         super().data_received(data)
         if self._request_count != requests_before:
@@ -197,6 +204,16 @@ def mark_authenticated(request: web.BaseRequest) -> None:
 def mark_untrusted(request: web.BaseRequest) -> None:
     """Makes the request's connection count as unauthenticated, although its client has authenticated."""
     cast("ServerConnection", request.protocol).distrust()
+
+
+def limit_input(request: web.BaseRequest, max_bytes: int) -> None:
+    """Closes the request's connection if its client sends more than `max_bytes` from now on."""
+    cast("ServerConnection", request.protocol).remaining_input_bytes = max_bytes
+
+
+def abort_connection(request: web.BaseRequest) -> None:
+    """Closes the request's connection immediately, which cancels its handler."""
+    cast("ServerConnection", request.protocol).abort()
 
 
 def expects_continue(expectation: str) -> bool:

@@ -157,7 +157,7 @@ def _complete_unheard(exchange: Exchange, context: AuditContext, failure: Except
         context.panicked(failure, exchange.clock())
     else:
         context.set_status(_CLOSED_EARLY)
-        _complete(exchange, context, HTTPStatus.OK)
+        _complete(exchange, context, exchange.started_status)
 
 
 def _fail(context: AuditContext, error: StatusError) -> None:

@@ -204,7 +204,7 @@ async def _watch(
             response = await inner(exchange)
     except BaseException:
         if exchange.request.writer.output_size > 0:
-            series.answered(HTTPStatus.OK, monotonic() - started, None)
+            series.answered(exchange.started_status, monotonic() - started, None)
         else:
             series.aborted()
         raise

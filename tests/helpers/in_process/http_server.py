@@ -29,6 +29,7 @@ from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.endpoints.handlers.verbs import Api
 from quotaapi.apiserver.endpoints.routes import dispatcher
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
+from quotaapi.apiserver.filters.audit import Audit
 from quotaapi.apiserver.filters.handler_chain import Filters, build_handler_chain
 from quotaapi.apiserver.filters.request_limits import InFlightLimit
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics
@@ -85,6 +86,8 @@ async def http_server(
     authorizer: Authorizer | None = None,
     tenants: Tenants | None = None,
     unauthenticated: UnauthenticatedConnections | None = None,
+    audit: Audit | None = None,
+    log_requests: bool = False,
 ) -> AsyncIterator[HttpServer]:
     material = ensure_certificates(directory, "127.0.0.1", lambda: datetime.now(UTC))
     authorities = Authorities(material.ca_cert.read_bytes())
@@ -123,6 +126,8 @@ async def http_server(
             offload=ThreadOffload(),
             identify=peers.of_request,
             on_authenticated=mark_authenticated,
+            audit=audit,
+            log_requests=log_requests,
         )
         alone = core.finder(filters.authorizer)
         listener = Listener(build_handler_chain(filters, dispatcher(api, pages, alone)), context, unauthenticated)

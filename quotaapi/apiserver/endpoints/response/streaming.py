@@ -16,6 +16,7 @@ from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from typing import Final
 
 from aiohttp import web
+from aiohttp.abc import AbstractStreamWriter
 
 Bytes = bytes | memoryview
 
@@ -38,8 +39,8 @@ We compress responses ourselves, because aiohttp doesn't let us choose the level
 _GZIP_FORMAT: Final = 16 + zlib.MAX_WBITS
 
 
-async def write(response: web.StreamResponse, parts: Sequence[Bytes]) -> None:
-    """Writes chunks to a prepared response.
+async def write(response: web.StreamResponse | AbstractStreamWriter, parts: Sequence[Bytes]) -> None:
+    """Writes chunks to a prepared response, or to its writer.
 
     Small chunks are combined. A large chunk is sent without copying all of it at once.
 

@@ -26,11 +26,15 @@ temporarily unavailable. The client then resumes from the last resourceVersion t
 
 *The final bookmark* also tells the client that etcd wasn't restored, so it is left out unless etcd confirms that. The
 stream ends cleanly either way (decision 111).
+
+*WebSockets.* All of this also holds if the client asks for a WebSocket. Only the response object differs (see
+`websocket`). It adds a task that reads from the client, and that writes nothing but pongs and close frames.
 """
 
 import asyncio
 import logging
 from collections.abc import Sequence
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final
@@ -52,6 +56,7 @@ from quotaapi.apiserver.endpoints.watch.encoder import (
     visible_changes,
 )
 from quotaapi.apiserver.endpoints.watch.open_watches import OpenWatches
+from quotaapi.apiserver.endpoints.watch.websocket import WebSocketStream, asks_for_websocket
 from quotaapi.apiserver.offload import ThreadOffload, in_parts
 from quotaapi.apiserver.registry.rest import ListQuery, Rest
 from storage.interface import Page, Predicate, Subscription
@@ -80,22 +85,22 @@ async def serve_watch(watches: OpenWatches, rest: Rest, resource: Resource, exch
         rest.matches(wanted.query),
         _encoder(exchange, resource, representation, watches.lines),
         exchange.offload,
-        web.StreamResponse(headers=respond.headers(exchange)),
+        _response(exchange, watches),
         ends_at=instant + watches.lifetime_seconds(wanted.timeout_seconds),
         bookmark_at=instant + watches.bookmark_interval_seconds(),
     )
     try:
         initial, since = await _starting_point(rest, info.namespace, wanted)
         async with rest.watch(info.namespace, wanted.query, since) as subscription:
-            await server.response.prepare(exchange.request)
-            if exchange.audit is not None:
-                exchange.audit.response_started(HTTPStatus.OK, exchange.clock())
+            await server.start(exchange)
             if exchange.request.method == "HEAD":
                 return server.response
-            if initial is not None:
-                await server.write_state(initial)
-            del initial  # Don't keep the initial list in memory for the whole watch.
-            await server.stream(subscription)
+            async with server.response.listening():
+                if initial is not None:
+                    await server.write_state(initial)
+                del initial  # Don't keep the initial list in memory for the whole watch.
+                await server.stream(subscription)
+            await server.response.write_eof()
     except StatusError as error:
         await server.fail(exchange, error)
     except ConnectionError:
@@ -108,6 +113,22 @@ async def serve_watch(watches: OpenWatches, rest: Rest, resource: Resource, exch
         _log.exception("watch of %r failed, audit id %s", info.path, exchange.audit_id)
         await server.fail(exchange, respond.unexpected(exchange))
     return server.response
+
+
+class _HttpStream(web.StreamResponse):
+    """The response to an ordinary watch, whose lines are written as they are, and whose client sends nothing."""
+
+    write_lines = streaming.write
+
+    def listening(self) -> AbstractAsyncContextManager[None]:
+        return nullcontext()
+
+
+def _response(exchange: Exchange, watches: OpenWatches) -> _HttpStream | WebSocketStream:
+    request = exchange.request
+    response = WebSocketStream(request, watches) if asks_for_websocket(request) else _HttpStream()
+    response.headers.update(respond.headers(exchange))
+    return response
 
 
 def _encoder(exchange: Exchange, resource: Resource, representation: Representation, cache: LineCache) -> WatchEncoder:
@@ -143,9 +164,16 @@ class _WatchServer:
     predicate: Predicate | None
     encoder: WatchEncoder
     offload: ThreadOffload
-    response: web.StreamResponse
+    response: _HttpStream | WebSocketStream
     ends_at: float
     bookmark_at: float
+
+    async def start(self, exchange: Exchange) -> None:
+        """Sends the response's headers, and records their status."""
+        await self.response.prepare(exchange.request)
+        exchange.started_status = self.response.status
+        if exchange.audit is not None:
+            exchange.audit.response_started(self.response.status, exchange.clock())
 
     async def write_state(self, state: Page) -> None:
         async for records in in_parts(state.records, max_bytes=streaming.PIECE_BYTES):
@@ -174,7 +202,6 @@ class _WatchServer:
                 await self._write_bookmark(subscription.progress)
         if bookmarks and await subscription.confirm_history():
             await self._write_bookmark(subscription.progress)
-        await self.response.write_eof()
 
     async def _write_events(self, changes: Sequence[Change]) -> None:
         if not changes:
@@ -185,7 +212,7 @@ class _WatchServer:
             # Pass a size of 0, because the records are in memory anyway.
             parts = await self.offload.run(0, self.encoder.encode, changes)
         self.watches.counts(self.rest.resource).sent(len(changes), sum(map(len, parts)))
-        await streaming.write(self.response, parts)
+        await self.response.write_lines(parts)
 
     async def _write_bookmark(self, version: int, *, ends_initial_events: bool = False) -> None:
         line = self.encoder.bookmark(version, ends_initial_events=ends_initial_events)
@@ -203,7 +230,7 @@ class _WatchServer:
         if not self.response.prepared:
             if error.code != HTTPStatus.GONE:
                 raise error
-            await self.response.prepare(exchange.request)
+            await self.start(exchange)
         if error.code != HTTPStatus.SERVICE_UNAVAILABLE and exchange.request.method != "HEAD":
             await self.response.write(error_event(error.status()))
         await self.response.write_eof()

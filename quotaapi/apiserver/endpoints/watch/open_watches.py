@@ -62,7 +62,7 @@ class OpenWatches:
         self._random = random
         self._min_request_timeout_seconds = min_request_timeout_seconds
         self._bookmark_seconds = bookmark_seconds
-        self._waiting: set[asyncio.Timeout] = set()
+        self._waiting: dict[asyncio.Timeout, float] = {}
         self._ended = False
         self.open = 0
         self.lines = LineCache()
@@ -76,12 +76,12 @@ class OpenWatches:
         """Ends all watches at shutdown.
 
         Watches that are waiting inside `interruptible` get a TimeoutError now. The others get one as soon as
-        they enter it.
+        they enter it. In both cases, the error is delayed by the block's `after_seconds`.
         """
         self._ended = True
         instant = asyncio.get_running_loop().time()
-        for timeout in self._waiting:
-            timeout.reschedule(instant)
+        for timeout, after_seconds in self._waiting.items():
+            timeout.reschedule(instant + after_seconds)
 
     @contextmanager
     def counted(self) -> Iterator[None]:
@@ -103,11 +103,11 @@ class OpenWatches:
         return self._bookmark_seconds * (1 - _JITTER * self._random.random())
 
     @asynccontextmanager
-    async def interruptible(self) -> AsyncIterator[None]:
+    async def interruptible(self, after_seconds: float = 0) -> AsyncIterator[None]:
         """A context manager that interrupts its block with a TimeoutError when the server shuts down."""
-        async with asyncio.timeout(0 if self._ended else None) as timeout:
-            self._waiting.add(timeout)
+        async with asyncio.timeout(after_seconds if self._ended else None) as timeout:
+            self._waiting[timeout] = after_seconds
             try:
                 yield
             finally:
-                self._waiting.discard(timeout)
+                del self._waiting[timeout]
