@@ -2,6 +2,7 @@
 
 import re
 import textwrap
+from collections.abc import Iterator
 
 from tests.helpers.server.process import ROOT
 
@@ -22,3 +23,10 @@ def example(page: str, name: str) -> str:
     assert len(found) == 1, f"{page} has {len(found)} examples that are marked {name}"
     _, block = found[0]
     return textwrap.dedent(block)
+
+
+def steps_in(session: str) -> Iterator[tuple[str, str]]:
+    """Yields each command of a documented session, and the output that is shown for it."""
+    for text in session.replace("\\\n", "").split("$ ")[1:]:
+        command, _, shown = text.partition("\n")
+        yield command, shown.strip()

@@ -1,5 +1,6 @@
 """The documented commands put a server behind kube-apiserver, and keep it there."""
 
+import re
 import shlex
 import ssl
 import stat
@@ -20,7 +21,7 @@ from apis.garden.v1beta1.metering.meter import METERED_LABEL
 from apis.meta.encoding.codec import decode_json
 from quotaapi.apiserver.certificates.authorities import first_expiry
 from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
-from tests.helpers.documented import example
+from tests.helpers.documented import example, steps_in
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster, try_create
@@ -34,6 +35,7 @@ from tests.helpers.server.python_process import python
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 GUIDE = "docs/tasks/register.md"
+TUTORIAL = "docs/gardener/tutorial.md"
 EXAMPLES = ROOT / "hack/examples"
 
 
@@ -76,6 +78,39 @@ def site(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[S
                 server.terminate()
 
 
+def follow(cluster: RealCluster, session: str) -> None:
+    """Runs a session of the tutorial in one shell, and checks that it prints the lines that the page shows.
+
+    A cluster prints further lines, such as warnings about the Secret and the objects of the other examples.
+    """
+    commands, outputs = zip(*steps_in(example(TUTORIAL, session)), strict=True)
+    script = shlex.quote("\n".join(commands))
+    terminal = {"TTY_COMPATIBLE": "1", "TERM": "xterm", "COLUMNS": "120"}
+    # The page shows errors too. Unlike Python's timeout, this one also ends the commands that the shell has started.
+    printed = cluster.shell(f"cd {ROOT}; echo y | timeout 120 bash -c {script} 2>&1 || test $? != 124", **terminal)
+
+    printed = re.sub(r"\x1b\[[0-9;]*m| from \S+ namespace", "", printed).replace("[y/N] ", "[y/N] y\n")
+    lines = (" ".join(line.split()) for line in printed.splitlines())
+    for shown in filter(None, "\n".join(outputs).splitlines()):
+        without_age = re.sub(r" \d+s$", " …", " ".join(shown.split()))
+        pattern = re.escape(without_age).replace("…", ".*")
+        assert any(re.fullmatch(pattern, line) for line in lines), f"{shown}\nis missing from\n{printed}"
+
+
+def test_the_tutorial_can_follow_the_guide_and_cleans_up_after_both(site: Site) -> None:
+    cluster = site.cluster
+    cluster.shell(example(GUIDE, "check"))
+    applied = cluster.shell(f"cd {ROOT}; ! {example(GUIDE, 'examples')}")
+    assert "garden.sapcloud.io/longer-life created" in applied
+
+    for session in ("first-session", "limit-range", "plugin-session", "clean-up"):
+        follow(cluster, session)
+
+    kinds = "shoots,shootlimitranges,cloudaccounts,quotarequests,squota,cloudprofiles"
+    remaining = cluster.get(kinds, "-A")["items"]
+    assert [obj["metadata"] for obj in remaining if obj["metadata"].get("namespace") != "shop"] == []
+
+
 def test_the_examples_apply_and_a_member_has_a_second_shoot_refused(site: Site) -> None:
     cluster = site.cluster
     _, *apply = shlex.split(example(GUIDE, "examples").replace("hack/examples", str(EXAMPLES)))
@@ -93,6 +128,11 @@ def test_the_examples_apply_and_a_member_has_a_second_shoot_refused(site: Site) 
     cluster.kubectl(*shlex.split(example("docs/gardener/accounts.md", "secret-reader"))[1:])
     without_secret = a_binding(namespace="garden-blue")
     cluster.wait(lambda: b"there is no Secret" in try_create(cluster, without_secret, "--dry-run=server").stderr)
+
+    # The tutorial's test starts without the examples, and has no Secret.
+    cluster.kubectl("delete", "rolebinding", "quotaapi", "-n", "garden-trial")
+    cluster.wait(lambda: b"not checked" in try_create(cluster, without_secret, "--dry-run=server").stderr)
+    cluster.kubectl("delete", "--ignore-not-found", f"-f={EXAMPLES}")
 
 
 def test_following_the_doctors_advice_gets_pods_counted(site: Site) -> None:

@@ -10,7 +10,7 @@ import pytest
 import yaml
 
 from tests.helpers.clients.rest_guide import PAGE, follow_guide, needs_curl_and_jq
-from tests.helpers.documented import example
+from tests.helpers.documented import example, steps_in
 from tests.helpers.facts import mentions
 from tests.helpers.server.process import ROOT, ServerProcess
 
@@ -40,13 +40,6 @@ def run(server: ServerProcess, command: str, stdin: str = "") -> subprocess.Comp
     )
 
 
-def steps_in(session: str) -> Iterator[tuple[str, str]]:
-    """Yields each command of a documented session, and the output that is shown for it."""
-    for text in session.replace("\\\n", "").split("$ ")[1:]:
-        command, _, shown = text.partition("\n")
-        yield command, shown.strip()
-
-
 def step(session: str, beginning: str) -> tuple[str, str]:
     """Returns the only step of a session whose command starts with `beginning`."""
     (found,) = ((command, shown) for command, shown in steps_in(session) if command.startswith(beginning))
@@ -54,6 +47,9 @@ def step(session: str, beginning: str) -> tuple[str, str]:
 
 
 def test_the_tutorial_shows_each_stage_of_admission_and_cleans_up(own_server: ServerProcess) -> None:
+    connect = f"unset KUBECONFIG; cd {own_server.data_dir.parent}\n{example(TUTORIAL, 'stand-alone')}"
+    assert run(own_server, f"{connect}kubectl get cloudprofiles").returncode == 0
+
     steps = [step(example(TUTORIAL, "first-session"), "kubectl apply"), *steps_in(example(TUTORIAL, "limit-range"))]
     for command, shown in steps:
         done = run(own_server, command)
