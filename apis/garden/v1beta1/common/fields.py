@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Any
 
 from apis.garden.v1beta1.common.amounts import money_text, parsed_nanos, readable
-from apis.garden.v1beta1.common.metric_names import COST, MAX_NAME_LENGTH, SUPPORTED, canonical_metric
+from apis.garden.v1beta1.common.metric_names import CANONICAL, COST, MAX_NAME_LENGTH, SUPPORTED, canonical_metric
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.group import GROUP
 from apis.meta import field_errors
@@ -74,14 +74,14 @@ def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) 
 
 
 def metric_name_errors(
-    path: str, metrics: Mapping[str, Any], known: tuple[str, ...] | None = None
+    path: str, metrics: Mapping[str, Any], known: tuple[str, ...] | None = None, *, for_shoots: bool = False
 ) -> Iterator[FieldError]:
     """Yields an error for each unknown or duplicate metric.
 
     A metric is a duplicate if both its name and its alias are listed.
 
     Pass `known` to accept only the metric names in that list. In these names, `<class>` stands for
-    any volume class.
+    any volume class. With `for_shoots`, an error suggests the metrics of Shoots instead of those of pods.
     """
     first: dict[str, str] = {}
     for name, value in metrics.items():
@@ -90,7 +90,7 @@ def metric_name_errors(
             detail = f"the name of a metric must be no more than {MAX_NAME_LENGTH} characters"
             yield field_errors.invalid(path, f"{name[:MAX_NAME_LENGTH]}...", detail)
         elif canonical is None or (known is not None and not is_known(name, known)):
-            yield _unknown_metric(f"{path}[{name}]", name, known)
+            yield _unknown_metric(f"{path}[{name}]", name, known, for_shoots=for_shoots)
         elif canonical in first:
             detail = f"is the same metric as {first[canonical]}: specify only one of them"
             yield field_errors.invalid(f"{path}[{name}]", value, detail)
@@ -98,7 +98,7 @@ def metric_name_errors(
             first[canonical] = name
 
 
-def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> FieldError:
+def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None, *, for_shoots: bool) -> FieldError:
     """Returns the validation error for an unknown metric.
 
     `known` lists the accepted metrics, and the error shows that list. If `known` is None, all valid metrics
@@ -106,10 +106,10 @@ def _unknown_metric(path: str, name: str, known: tuple[str, ...] | None) -> Fiel
     """
     hint = metric_hint(name, known)
     if known is None and not hint:
-        hint = (
-            "use a ResourceQuota name such as requests.cpu, or a domain-qualified name; see "
-            "`kubectl explain squota.spec.metrics`"
-        )
+        names = "a ResourceQuota name such as requests.cpu, or a domain-qualified name"
+        if for_shoots:
+            names = f"one of the metrics of Shoots ({', '.join(CANONICAL)})"
+        hint = f"use {names}; see `kubectl explain squota.spec.metrics`"
     error = field_errors.not_supported(path, name, known or ())
     return FieldError(error.type, path, f"{error.message}: {hint}") if hint else error
 

@@ -269,13 +269,15 @@ def unit_suffix(metric: str, currency: str = "") -> str:
     return f" {PlainUnit(metric == COST, False, currency).name_over_time}".rstrip()
 
 
-def budget_errors(path: str, amounts: Mapping[str, Any], *, instead: str) -> Iterator[FieldError]:
+def budget_errors(
+    path: str, amounts: Mapping[str, Any], *, instead: str, for_shoots: bool = False
+) -> Iterator[FieldError]:
     """Yields errors for unknown metrics in a budget, and for amounts that are not positive.
 
     `instead` is the advice to give for an amount that is not positive. Fractions are valid for all metrics,
-    because half a GPU hour is a meaningful amount.
+    because half a GPU hour is a meaningful amount. For `for_shoots`, see `metric_name_errors`.
     """
-    yield from metric_name_errors(path, amounts)
+    yield from metric_name_errors(path, amounts, for_shoots=for_shoots)
     for name, value in amounts.items():
         if (nanos := parsed_nanos(value)) is not None and nanos <= 0:
             detail = f"must be greater than 0: {instead}"

@@ -174,10 +174,11 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     if at(new, "spec", "budget", "metrics") == {}:
         yield field_errors.required(_BUDGET, "specify at least one metric, or remove spec.budget")
     instead = "to forbid a metric entirely, give it a limit of 0"
-    yield from budget_errors(_BUDGET, budget_metrics(new, "spec"), instead=instead)
+    for_shoots = applies_through_bindings(new)
+    yield from budget_errors(_BUDGET, budget_metrics(new, "spec"), instead=instead, for_shoots=for_shoots)
     yield from eviction_errors(new)
     metrics = dict_at(new, "spec", "metrics")
-    yield from metric_name_errors(_METRICS, metrics)
+    yield from metric_name_errors(_METRICS, metrics, for_shoots=for_shoots)
     yield from amount_errors(_METRICS, metrics, dict_at(old, "spec", "metrics"))
 
 

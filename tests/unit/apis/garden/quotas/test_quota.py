@@ -52,6 +52,26 @@ def test_an_unknown_metric_is_told_where_the_known_ones_are_listed() -> None:
     assert "kubectl explain squota.spec.metrics" in fault
 
 
+@pytest.mark.parametrize("name", ["ram", "vms", "lbs"])
+@pytest.mark.parametrize("scope", ["secret", "project"])
+def test_without_a_selector_an_unknown_limit_or_budget_is_told_the_metrics_of_shoots(scope: str, name: str) -> None:
+    budget, limit = faults(with_spec(scope=scope, metrics={name: "1"}, budget={"metrics": {name: "1"}}))
+
+    for fault in (budget, limit):
+        assert mentions(fault, "memory", "machines", "loadbalancer")
+        assert "requests.cpu" not in fault
+
+
+@pytest.mark.parametrize("scope", ["shared", "project"])
+def test_with_a_selector_an_unknown_limit_or_budget_is_told_the_metrics_of_pods(scope: str) -> None:
+    amounts = {"metrics": {"ram": "1"}}
+    budget, limit = faults(with_spec(scope=scope, namespaceSelector={}, budget=amounts, **amounts))
+
+    for fault in (budget, limit):
+        assert "requests.cpu" in fault
+        assert "Shoot" not in fault
+
+
 @pytest.mark.parametrize(
     ("first", "second"), [("cpu", "cpus"), ("gpus", "gpu"), ("storage.x", "disk.x"), ("loadbalancer", "loadbalancers")]
 )
