@@ -32,7 +32,7 @@ def volume_limits(context: ControllerContext) -> Controller:
         page = await context.reader.list(resource_prefix(QUOTA.plural), ListOptions(0, predicate=quotas.selects))
         for record in page.records:
             quota = record.object()
-            problems = uncharged_volumes(limited_metrics(quota["spec"]), known)
+            problems = uncharged_volumes(quota, limited_metrics(quota["spec"]), known)
             enforced = combined(problems)._asdict() if problems else None
             if (change := ReadinessChange(record.key, quota, None, enforced)).is_needed:
                 await writer.write_ledgers(change)

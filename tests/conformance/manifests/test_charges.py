@@ -43,5 +43,6 @@ def test_an_example_shoot_is_charged_exactly(provider: str) -> None:
 def test_the_proposals_quota_is_enforced_with_our_example_profile() -> None:
     profile = yaml.safe_load((ROOT / "hack/examples/1-cloudprofile.yaml").read_text())
     known = volume_metrics([record_of(profile)])
+    quota = manifest("60-quota-trial-aws-secret")
 
-    assert not uncharged_volumes(limited_metrics(manifest("60-quota-trial-aws-secret")["spec"]), known)
+    assert not uncharged_volumes(quota, limited_metrics(quota["spec"]), known)

@@ -301,6 +301,25 @@ async def test_a_limit_on_a_volume_type_is_not_enforced_unless_it_is_also_a_clas
         await until(partial(both_show, status))
 
 
+@pytest.mark.parametrize("scope", ["secret", "project", "shared"])
+async def test_a_budget_for_a_known_class_does_not_excuse_a_limit_on_the_class_basic(api: Api, scope: str) -> None:
+    selects = BLUE if scope == "shared" else None
+    known = {"storage.standard": "1Ti", "disk.premium": "1Ti"}
+    quota = a_quota(scope=scope, metrics={"storage.basic": "1Ti"}, selects=selects)
+    quota["spec"]["budget"] = {"metrics": known}
+    await api.have(a_profile(), quota, a_binding(namespace="blue-b", quotas=[] if selects else ["quota"]))
+
+    async def shows(status: str) -> bool:
+        table = (await api.request("GET", QUOTA, headers=TABLE)).body
+        column = [column["name"] for column in table["columnDefinitions"]].index("Enforced")
+        return bool(table["rows"][0]["cells"][column] == status)
+
+    await until(partial(shows, "Unknown"))
+    for limits, status in ((known, "True"), ({"disk.premium": None}, "Unknown")):
+        await api.patch("Quota", "garden-trial", "quota", {"spec": {"metrics": limits}})
+        await until(partial(shows, status))
+
+
 async def test_cost_needs_a_price_for_something_that_pods_are_charged(api: Api, clock: SetClock) -> None:
     await api.have(a_meter(), a_quota(scope="shared", metrics={"cost": "2"}, selects=BLUE))
     await report(api, clock, "True")
