@@ -6,7 +6,7 @@ from typing import Final
 
 from rich.text import Text
 
-from apis.garden.v1beta1.common.amounts import money_text
+from apis.garden.v1beta1.common.amounts import in_one_unit, money_text
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
@@ -146,10 +146,10 @@ def print_rows(view: View, tables: Sequence[Sequence[Mapping[str, str]]]) -> Non
 def _texts(limit: AppliedLimit) -> list[str]:
     """Formats the limit, the usage, the remaining amount and the excess, all in one unit."""
     excess = max(0, limit.used_nanos - limit.limit.nanos)
+    amounts = (limit.used_nanos, limit.left_nanos, excess)
     if limit.metric != COST:
-        return limit.texts(excess)
-    amounts = (limit.limit.nanos, limit.used_nanos, limit.left_nanos, excess)
-    return [money_text(nanos, "") for nanos in amounts]
+        return in_one_unit(limit.name, limit.limit, *amounts, prefer_giga=True)
+    return [money_text(nanos, "") for nanos in (limit.limit.nanos, *amounts)]
 
 
 def _currency_suffix(limit: AppliedLimit) -> str:

@@ -84,6 +84,32 @@ def test_a_user_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_grant(
     ]
 
 
+@pytest.mark.parametrize(
+    ("limit", "used", "texts"),
+    [
+        ("8000Gi", "0", ("8000Gi", "0", "8000Gi")),
+        ("8000Gi", "80Gi", ("8000Gi", "80Gi", "7920Gi")),
+        ("8000Gi", "2Ti", ("8000Gi", "2048Gi", "5952Gi")),
+        ("16Ti", "8000Gi", ("16384Gi", "8000Gi", "8384Gi")),
+        ("0", "8000Gi", ("0", "8000Gi", "0")),
+        ("1Ti", "0", ("1024Gi", "0", "1024Gi")),
+        ("2Gi", "512Mi", ("2Gi", "0.5Gi", "1.5Gi")),
+        ("1234G", "0", ("1234G", "0", "1234G")),
+        ("512Mi", "128Mi", ("512Mi", "128Mi", "384Mi")),
+    ],
+)
+def test_the_unit_of_a_size_does_not_depend_on_how_much_is_used(limit: str, used: str, texts: tuple[str, ...]) -> None:
+    quotas = [applied("share", memory=f"{used}/{limit}")]
+    pipe = io.StringIO()
+
+    print_remaining(View(Console(file=pipe, force_terminal=False)), quotas)
+    gauge = shown(lambda view: print_remaining(view, quotas))[1]
+
+    row = dict(zip(*map(str.split, pipe.getvalue().splitlines()), strict=True))
+    assert (row["LIMIT"], row["USED"], row["LEFT"]) == texts
+    assert f" {row['USED']} of {row['LIMIT']} " in gauge
+
+
 def test_each_binding_has_its_own_answer_and_one_that_is_being_deleted_has_nothing_left() -> None:
     ending = applied("old", ["a"], cpu="0/9")
     ending["metadata"] = {"namespace": "blue"}
