@@ -153,6 +153,16 @@ def test_show_has_the_lifetime_and_includes_a_namespaces_granted_days(site, proj
     assert "Lifetime" not in shown(ADMIN, "plain")
 
 
+def test_show_has_the_lifetime_once_on_a_terminal(site, project: str, capsys, monkeypatch) -> None:
+    monkeypatch.setenv("TTY_COMPATIBLE", "1")
+
+    assert site.plugin(ADMIN, "show", "trial", home=project) == 0
+
+    printed = capsys.readouterr().out
+    assert "░" in printed
+    assert printed.count("14 days") == 1
+
+
 def test_leaving_granted_days_behind_promises_no_later_date(site, project: str) -> None:
     have_request(site, project, days=60)
     site.api("PUT", f"namespaces/{project}/quotarequests/request/approval", {"decision": "Grant"}).raise_for_status()

@@ -16,7 +16,6 @@ from quotaapi.console.model.fullness import Fullness, of_quota
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_limits, is_shared
 from quotaapi.console.plugin.output import gauges
 from quotaapi.console.plugin.output.view import Row, View
-from quotaapi.console.plugin.output.words import counted
 from quotaapi.console.text.display import day_text, only_warns, terms_words
 from quotaapi.console.text.names import full_name, metric_word
 
@@ -165,7 +164,6 @@ def _print_gauges(view: View, summary: QuotaSummary) -> None:
 
 def _subtitle(summary: QuotaSummary) -> str:
     count = len(summary.applied or ())
-    days = summary.quota["spec"].get("clusterLifetimeDays")
     shared = is_shared(summary.quota)
     if summary.applied is None:
         users = "shared by all its namespaces" if shared else "for each namespace"
@@ -173,9 +171,8 @@ def _subtitle(summary: QuotaSummary) -> str:
         users = "for 1 namespace" if count else "applies to no namespace"
     else:
         users = f"shared by {count} namespaces" if shared else f"highest usage of {count} namespaces"
-    lifetime = f"clusters expire after {counted(days, 'day')}" if days else ""
     deleted = "being deleted" if is_terminating(summary.quota) else ""
-    return ", ".join(filter(None, (users, lifetime, deleted)))
+    return ", ".join(filter(None, (users, deleted)))
 
 
 def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
