@@ -10,6 +10,7 @@ import pytest
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.encoding.codec import encode_yaml
 from tests.helpers.clients.api import Object, path_of
+from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot, a_worker
 from tests.helpers.objects.review_cases import NAMESPACE, WORLD, Cases
 from tests.helpers.ui.hostile import HOSTILE
@@ -150,7 +151,8 @@ def test_a_decision_is_about_the_request_that_was_read(site, home, namespace) ->
 
 def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, namespace) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{home}/share/delete")
-    assert f"{namespace}/binding" in page.text()
+    assert mentions(page.text(), f"{namespace}/binding", "stays in effect")
+    assert "no longer apply" not in page.text()
     page.press("Delete the quota")
     page.shows(SUCCESS, "deleted", "binding")
     site.api("DELETE", f"namespaces/{namespace}/crosssecretbindings/binding")
@@ -162,6 +164,12 @@ def test_a_deleted_quota_and_a_deleted_binding_say_why_they_stay(site, home, nam
     quota.shows("td small", "Access ended")
     assert not any(link.attrib["href"].endswith("/bind") for link in quota.select("a"))
     of_namespace.shows(WARNING, f"{home}/account", "binding binding")
+
+
+def test_deleting_an_unused_quota_is_said_to_end_its_limits(site, home) -> None:
+    site.have(a_quota(name="unused", namespace=home))
+
+    assert "no longer apply" in Reader(site.url, ADMIN, f"/quotas/{home}/unused/delete").text()
 
 
 def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:

@@ -230,11 +230,14 @@ async def delete(visit: Visit) -> Screen:
     quota = cast("RawQuota", await visit.named("quotas"))
     path = path_of("quotas", visit.namespace, visit.name)
     warnings: list[str] = []
+    is_removed_at_once = False
     with visit.attempt():
         if visit.posted:
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
             stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
             done = "deleting" if stays else "deleted"
             raise web.HTTPSeeOther(f"/?namespace={visit.namespace}&done={done}")
-        warnings = confirming.warnings(await visit.call("DELETE", path, query=confirming.DRY_RUN))
-    return Screen("quota_delete", quota=quota, warnings=warnings)
+        trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
+        warnings = confirming.warnings(trial)
+        is_removed_at_once = trial.body["kind"] == "Status"
+    return Screen("quota_delete", quota=quota, warnings=warnings, is_removed_at_once=is_removed_at_once)
