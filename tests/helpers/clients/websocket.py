@@ -36,8 +36,8 @@ def frame(opcode: int, payload: bytes = b"", *, is_final: bool = True) -> bytes:
 
 
 def endless_message() -> bytes:
-    """Returns more than 2 MiB of empty fragments, without a final one."""
-    return frame(WSMsgType.TEXT, is_final=False) + frame(WSMsgType.CONTINUATION, is_final=False) * 400_000
+    """Returns many empty fragments, without a final one."""
+    return frame(WSMsgType.TEXT, is_final=False) + frame(WSMsgType.CONTINUATION, is_final=False) * 10_000
 
 
 def closing(code: WSCloseCode = WSCloseCode.OK) -> tuple[WSMsgType, bytes]:

@@ -23,7 +23,7 @@ SIZE = 12_000_000
 """More than the kernel buffers for a client."""
 
 PING = frame(WSMsgType.PING, b"x" * 125)
-FLOODS = {"pings": PING * 1001, "pongs": frame(WSMsgType.PONG) * 1001, "empty messages": frame(WSMsgType.TEXT) * 1001}
+FLOODS = {kind.name: frame(kind) * 1001 for kind in (WSMsgType.PING, WSMsgType.PONG, WSMsgType.TEXT)}
 TOO_LARGE = frame(WSMsgType.BINARY, bytes(1025))
 
 
@@ -78,10 +78,11 @@ async def test_both_kinds_of_watches_share_the_tenants_limit(server, tenants) ->
 
 async def test_a_client_may_send_1000_messages_of_1_kib_and_pings_are_answered(server) -> None:
     async with raw_websocket(server) as client:
-        client.writer.write(frame(WSMsgType.TEXT, b"x" * 1024) * 998)
-        client.writer.write(frame(WSMsgType.PING, b"one") + frame(WSMsgType.PING, b"two"))
+        for number in range(200):
+            payload = str(number).encode()
+            client.writer.write(frame(WSMsgType.TEXT, b"x" * 1024) * 4 + frame(WSMsgType.PING, payload))
+            assert await client.receive() == (WSMsgType.PONG, payload)
 
-        assert [await client.receive() for _ in range(2)] == [(WSMsgType.PONG, b"one"), (WSMsgType.PONG, b"two")]
         await store(server)
         assert (await client.event())["type"] == "ADDED"
 
@@ -134,9 +135,10 @@ async def test_the_close_frame_says_why_a_client_has_ended_its_watch(server, ten
         await until_freed(tenants)
 
 
-async def test_a_message_that_never_ends_does_not_escape_the_limits(server, tenants) -> None:
+@pytest.mark.parametrize("sent", [endless_message(), PING * 100], ids=["endless message", "burst"])
+async def test_a_client_that_sends_too_much_at_once_is_disconnected(server, tenants, sent) -> None:
     async with raw_websocket(server) as client:
-        client.writer.write(endless_message())
+        client.writer.write(sent)
 
         await until_freed(tenants)
 
@@ -167,7 +169,7 @@ async def test_a_client_does_not_have_to_answer_the_close_frame(server, tenants)
         await until_freed(tenants)
 
 
-@pytest.mark.parametrize("sent", [frame(*closing()), FLOODS["pings"], TOO_LARGE], ids=["close", "pings", "large"])
+@pytest.mark.parametrize("sent", [frame(*closing()), FLOODS["PING"], TOO_LARGE], ids=["close", "pings", "large"])
 async def test_a_client_that_does_not_read_can_still_end_its_watch(stalled, tenants, sent) -> None:
     stalled.writer.write(sent)
 

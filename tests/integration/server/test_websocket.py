@@ -30,7 +30,6 @@ def open_watches(server: ServerProcess) -> float:
     return sum(float(line.split()[-1]) for line in lines if line.startswith("apiserver_longrunning_requests{"))
 
 
-@pytest.mark.slow
 async def test_hostile_clients_lose_their_watches_and_do_not_delay_the_shutdown(tmp_path, own_etcd_url) -> None:
     hostile = [frame(*closing()), frame(WSMsgType.PING) * 1001, b"not a frame", endless_message()]
     with ServerProcess(tmp_path / "data", etcd_servers=own_etcd_url, arguments=["--shutdown-grace=1h"]) as server:

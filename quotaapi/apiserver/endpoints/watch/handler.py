@@ -7,7 +7,7 @@ resourceVersion. All later events follow, with bookmarks in between if the clien
 
 *Delivery.* Each watch has a `Subscription`, through which the storage layer provides its events. A single
 task takes the next events from the subscription, encodes them, writes them, and repeats. No other code writes
-to the connection. An object is encoded only once, no matter how many clients watch it (see `encoder`). If the
+events to the connection. An object is encoded only once, no matter how many clients watch it (see `encoder`). If the
 server is busy, events accumulate in the subscription and are written together.
 
 *No event is lost or repeated.* The subscription returns each event once, in order. The task writes all the
@@ -28,7 +28,7 @@ temporarily unavailable. The client then resumes from the last resourceVersion t
 stream ends cleanly either way (decision 111).
 
 *WebSockets.* All of this also holds if the client asks for a WebSocket. Only the response object differs (see
-`websocket`). It adds a task that reads from the client, and that writes nothing but pongs and close frames.
+`websocket`). It adds a task that reads from the client, and answers its pings and its close frame.
 """
 
 import asyncio

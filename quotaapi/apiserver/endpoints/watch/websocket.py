@@ -26,8 +26,12 @@ _MAX_MESSAGES: Final = 1000
 
 _MAX_MESSAGE_BYTES: Final = 1024
 
-_MAX_INPUT_BYTES: Final = 2 * 1024 * 1024
-"""How much a client may send in total. The other limits miss a message that consists of endless empty fragments."""
+_MAX_BURST_BYTES: Final = 8 * 1024
+"""How much may arrive from a client before we have read its next message.
+
+aiohttp queues all the messages that have arrived before we can count them, and an empty one takes only six bytes to
+send. This limit also ends a message that consists of endless empty fragments.
+"""
 
 _CLOSE_SECONDS: Final = 1.0
 """How long a watch that is ending waits for each of its client's steps, such as answering the close frame."""
@@ -57,13 +61,12 @@ class WebSocketStream(web.WebSocketResponse):
             compress=False,
             autoping=False,  # Otherwise, we couldn't count the pings.
             max_msg_size=_MAX_MESSAGE_BYTES + 1,  # This is the smallest size that aiohttp refuses.
-            writer_limit=_MAX_INPUT_BYTES,  # A pong never waits for the client, so the reader keeps reading.
         )
         if request.headers.get(hdrs.SEC_WEBSOCKET_VERSION) != "13":
             raise errors.bad_request("invalid WebSocket handshake: Sec-WebSocket-Version must be 13")
         if not (request.headers.get(hdrs.SEC_WEBSOCKET_KEY, "").isascii() and self.can_prepare(request)):
             raise errors.bad_request("invalid WebSocket handshake: Sec-WebSocket-Key must be 16 bytes in base64")
-        limit_input(request, _MAX_INPUT_BYTES)
+        limit_input(request, _MAX_BURST_BYTES)
         self._request = request
         self._watches = watches
         self._sending = asyncio.Lock()
@@ -131,6 +134,7 @@ class WebSocketStream(web.WebSocketResponse):
             if count > _MAX_MESSAGES:
                 await self.close(code=WSCloseCode.POLICY_VIOLATION)
                 return
+            limit_input(self._request, _MAX_BURST_BYTES)
             if message.type is WSMsgType.PING:
                 # If several pings arrive during a write, RFC 6455 allows us to answer only the last one.
                 self._unanswered_ping = message.data
