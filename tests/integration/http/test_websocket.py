@@ -8,6 +8,7 @@ import pytest
 from aiohttp import WSMsgType
 
 from apis.meta.encoding import codec
+from quotaapi.apiserver.endpoints.watch.websocket import frame_header
 from quotaapi.apiserver.filters.audit import Audit
 from quotaapi.apiserver.observability.audit.policy import Level, Recording
 from storage.cache.subscription import CacheSubscription
@@ -87,6 +88,13 @@ async def test_every_form_of_a_watch_can_be_upgraded(server, path) -> None:
         event = await client.receive_json(timeout=30)
 
     assert (event["type"], event["object"]["metadata"]["name"]) == ("ADDED", "a")
+
+
+@pytest.mark.parametrize(
+    ("size", "header"), [(125, "817d"), (126, "817e007e"), (65_535, "817effff"), (65_536, "817f0000000000010000")]
+)
+def test_a_frame_header_has_the_shortest_form_of_the_length(size: int, header: str) -> None:
+    assert frame_header(size).hex() == header
 
 
 async def test_bookmarks_are_sent_regularly(certificates) -> None:

@@ -165,12 +165,12 @@ def _framed(parts: Sequence[Bytes]) -> Iterator[Bytes]:
     for end, part in enumerate(parts, start=1):
         if part[-1:] == b"\n":
             line = parts[start:end]
-            yield _frame_header(sum(map(len, line)))
+            yield frame_header(sum(map(len, line)))
             yield from line
             start = end
 
 
-def _frame_header(size: int) -> bytes:
+def frame_header(size: int) -> bytes:
     """Returns the header of a text message of `size` bytes, as defined in section 5.2 of RFC 6455."""
     if size < 126:
         return struct.pack("!BB", _FINAL_TEXT_FRAME, size)
