@@ -254,3 +254,13 @@ async def test_a_status_update_ignores_the_spec() -> None:
     await rig.apply(outdated, "provisioner", subresource="status", field_validation="Strict")
 
     assert (rig.objects["a"]["spec"], rig.objects["a"]["status"]["seed"]) == (with_worker()["spec"], "east")
+
+
+async def test_a_stored_field_only_excuses_the_same_name_in_the_same_place() -> None:
+    rig = Rig(SHOOT)
+    await rig.create(with_worker(machineImage={"name": "coreos", "arch": "arm"}))
+    renamed = with_worker(machineImage={"name": "ubuntu", "arch": "arm"})
+
+    assert (await rig.patch("a", merging({"spec": renamed["spec"]}))).warnings == ()
+    with raises_status(400, "spec.arch"):
+        await rig.patch("a", merging({"spec": {"arch": "arm"}}), field_validation="Strict")
