@@ -148,7 +148,7 @@ def _texts(limit: AppliedLimit) -> list[str]:
     excess = max(0, limit.used_nanos - limit.limit.nanos)
     amounts = (limit.used_nanos, limit.left_nanos, excess)
     if limit.metric != COST:
-        return in_one_unit(limit.name, limit.limit, *amounts, prefer_giga=True)
+        return in_one_unit(limit.name, limit.limit, *amounts, steady=True)
     return [money_text(nanos, "") for nanos in (limit.limit.nanos, *amounts)]
 
 

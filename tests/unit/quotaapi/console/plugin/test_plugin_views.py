@@ -93,12 +93,14 @@ def test_a_user_reads_each_metric_once_with_one_lifetime_and_the_end_of_a_grant(
         ("16Ti", "8000Gi", ("16384Gi", "8000Gi", "8384Gi")),
         ("0", "8000Gi", ("0", "8000Gi", "0")),
         ("1Ti", "0", ("1024Gi", "0", "1024Gi")),
-        ("2Gi", "512Mi", ("2Gi", "0.5Gi", "1.5Gi")),
+        ("1500Mi", "0", ("1500Mi", "0", "1500Mi")),
+        ("1500Mi", "300Mi", ("1500Mi", "300Mi", "1200Mi")),
+        ("1Gi", "64Mi", ("1024Mi", "64Mi", "960Mi")),
         ("1234G", "0", ("1234G", "0", "1234G")),
         ("512Mi", "128Mi", ("512Mi", "128Mi", "384Mi")),
     ],
 )
-def test_the_unit_of_a_size_does_not_depend_on_how_much_is_used(limit: str, used: str, texts: tuple[str, ...]) -> None:
+def test_a_limit_is_not_rounded_however_much_is_used(limit: str, used: str, texts: tuple[str, ...]) -> None:
     quotas = [applied("share", memory=f"{used}/{limit}")]
     pipe = io.StringIO()
 
