@@ -97,6 +97,17 @@ def follow(cluster: RealCluster, session: str) -> None:
         assert any(re.fullmatch(pattern, line) for line in lines), f"{shown}\nis missing from\n{printed}"
 
 
+@pytest.fixture
+def _without_examples_afterwards(site: Site) -> Iterator[None]:
+    """Removes the examples, and the server's permission to check their Secret."""
+    yield
+    cluster = site.cluster
+    without_secret = a_binding(namespace="garden-blue")
+    cluster.kubectl("delete", "rolebinding", "quotaapi", "-n", "garden-trial", "--ignore-not-found")
+    cluster.wait(lambda: b"not checked" in try_create(cluster, without_secret, "--dry-run=server").stderr)
+    cluster.kubectl("delete", "--ignore-not-found", f"-f={EXAMPLES}")
+
+
 def test_the_tutorial_can_follow_the_guide_and_cleans_up_after_both(site: Site) -> None:
     cluster = site.cluster
     cluster.shell(example(GUIDE, "check"))
@@ -111,6 +122,7 @@ def test_the_tutorial_can_follow_the_guide_and_cleans_up_after_both(site: Site) 
     assert [obj["metadata"] for obj in remaining if obj["metadata"].get("namespace") != "shop"] == []
 
 
+@pytest.mark.usefixtures("_without_examples_afterwards")
 def test_the_examples_apply_and_a_member_has_a_second_shoot_refused(site: Site) -> None:
     cluster = site.cluster
     _, *apply = shlex.split(example(GUIDE, "examples").replace("hack/examples", str(EXAMPLES)))
@@ -128,11 +140,6 @@ def test_the_examples_apply_and_a_member_has_a_second_shoot_refused(site: Site) 
     cluster.kubectl(*shlex.split(example("docs/gardener/accounts.md", "secret-reader"))[1:])
     without_secret = a_binding(namespace="garden-blue")
     cluster.wait(lambda: b"there is no Secret" in try_create(cluster, without_secret, "--dry-run=server").stderr)
-
-    # The tutorial's test starts without the examples, and has no Secret.
-    cluster.kubectl("delete", "rolebinding", "quotaapi", "-n", "garden-trial")
-    cluster.wait(lambda: b"not checked" in try_create(cluster, without_secret, "--dry-run=server").stderr)
-    cluster.kubectl("delete", "--ignore-not-found", f"-f={EXAMPLES}")
 
 
 def test_following_the_doctors_advice_gets_pods_counted(site: Site) -> None:
