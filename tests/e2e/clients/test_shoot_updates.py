@@ -1,10 +1,8 @@
 """Everyday updates with kubectl and Helm neither resize nor delete a cluster, and don't get around its limits."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from uuid import uuid4
 
 import pytest
 
@@ -15,7 +13,6 @@ from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.types.times import format_rfc3339
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
-from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.people import Hands
 from tests.helpers.kubernetes.project import PRIVATE, Project, a_project
 from tests.helpers.objects.builders import a_binding, a_quota, a_shoot, a_worker, an_object
@@ -26,18 +23,6 @@ BARE = {"name": "worker"}
 """A worker group that leaves everything to the limit range."""
 
 UNSIZED = BARE | {"machineType": "small", "volumeType": "gp2", "volumeSize": "10Gi"}
-
-
-@pytest.fixture(scope="module")
-def shared_project(environment: Environment, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
-    with a_project(environment.cluster, tmp_path_factory.mktemp("project")) as created:
-        yield created
-
-
-@pytest.fixture
-def project(shared_project: Project) -> Project:
-    """The shared project, with a new name for the test's Shoot. It may have an earlier test's limit range."""
-    return replace(shared_project, shoot_name=f"shoot-{uuid4().hex[:8]}")
 
 
 @pytest.fixture

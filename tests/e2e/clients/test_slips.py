@@ -1,18 +1,13 @@
 """With kubectl, a field in the wrong place is refused, and an edit changes what it names and nothing else."""
 
-from collections.abc import Iterator
-from dataclasses import replace
-from uuid import uuid4
-
 import pytest
 
 from apis.meta.encoding.codec import decode_yaml, encode, encode_yaml
 from apis.meta.fieldmanager.apply import LAST_APPLIED
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object
-from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.people import Hands
-from tests.helpers.kubernetes.project import Project, a_project
+from tests.helpers.kubernetes.project import Project
 from tests.helpers.objects.builders import a_profile, a_quota, a_worker
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -47,17 +42,6 @@ SLIPS = {
     "workers[1].replicas": ("autoScalerMax: 2", "replicas: 9"),
 }
 """The right text and the wrong one, by the unknown field that results."""
-
-
-@pytest.fixture(scope="module")
-def shared_project(environment: Environment, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Project]:
-    with a_project(environment.cluster, tmp_path_factory.mktemp("project")) as created:
-        yield created
-
-
-@pytest.fixture
-def project(shared_project: Project) -> Project:
-    return replace(shared_project, shoot_name=f"shoot-{uuid4().hex[:8]}")
 
 
 def manifest(project: Project, aws: str = AWS, **sections: Object) -> Object:
