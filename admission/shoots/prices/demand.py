@@ -27,7 +27,7 @@ TypeName = tuple[str, str]
 def demand_of(shoot: Object) -> Demand:
     """Extracts the fields that determine a shoot's charge. The shoot must be valid.
 
-    It must only read `spec`, because an update that keeps the spec is assumed to keep the charge.
+    This function may only read `spec`, because an update that keeps the spec is assumed to keep the charge.
     """
     cloud = shoot["spec"]["cloud"]
     provider = provider_of(cloud)

@@ -1,1 +1,4 @@
-"""The kinds for Gardener's users. Each module is named after its kind, except for `workers`, a part of a Shoot."""
+"""The kinds for Gardener's users.
+
+Each module is named after its kind, except for `workers` and `gardener_fields`, which are parts of their schemas.
+"""

@@ -275,7 +275,7 @@ def budget_errors(
     """Yields errors for unknown metrics in a budget, and for amounts that are not positive.
 
     `instead` is the advice to give for an amount that is not positive. Fractions are valid for all metrics,
-    because half a GPU hour is a meaningful amount. For `for_shoots`, see `metric_name_errors`.
+    because half a GPU hour is a meaningful amount. `for_shoots` is passed to `metric_name_errors`.
     """
     yield from metric_name_errors(path, amounts, for_shoots=for_shoots)
     for name, value in amounts.items():
