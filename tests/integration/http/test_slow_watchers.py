@@ -49,14 +49,12 @@ async def test_a_watch_that_ends_during_a_large_line_completes_it_first(server, 
     assert [codec.decode_json(line).value["type"] for line in lines] == ["ADDED", last]
 
 
-async def test_the_size_of_a_watch_s_response_includes_its_events(server) -> None:
+async def test_the_size_of_a_watch_s_response_includes_its_events(server, counted) -> None:
     await store(server, "a")
     async with server.session.get(WATCH) as answer:
         server.watches.end()
         await answer.read()
 
-    async with server.session.get("/metrics") as answer:
-        lines = (await answer.text()).splitlines()
+    await until(lambda: not server.watches.open)
 
-    (total,) = (n for n in lines if n.startswith("apiserver_response_sizes_sum") and "WATCH" in n)
-    assert float(total.split()[-1]) > SIZE
+    assert counted("apiserver_response_sizes_sum", verb="WATCH") > SIZE
