@@ -18,6 +18,7 @@ from storage.etcd.txn_merging import TxnLimits
 from tests.helpers.etcd.stacks import etcd_stack
 from tests.helpers.etcd.transactions import ENVIRONMENT, ENVIRONMENTS, create, embedded
 from tests.helpers.facts import mentions
+from tests.helpers.network.ports import reserved_port
 from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
@@ -39,6 +40,14 @@ async def test_it_serves_and_keeps_its_data_over_a_restart(tmp_path: Path, envir
             assert len(page.records) == expected
             if not expected:
                 await stack.commits.commit(create("a"))
+
+
+@pytest.mark.parametrize("variable", ["HTTPS_PROXY", "https_proxy"])
+@pytest.mark.parametrize("environment", ENVIRONMENTS.values(), ids=ENVIRONMENTS)
+async def test_it_ignores_a_proxy(tmp_path: Path, environment: dict[str, str], variable: str) -> None:
+    proxy = {variable: f"http://127.0.0.1:{reserved_port()}", "NO_PROXY": "localhost,127.0.0.1"}
+    async with embedded(tmp_path, environment | proxy) as etcd, etcd_stack(etcd.endpoint) as stack:
+        await stack.commits.commit(create("a"))
 
 
 async def test_its_directory_may_have_a_longer_path_than_a_socket(tmp_path: Path) -> None:
