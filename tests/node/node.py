@@ -1,5 +1,6 @@
 """A Kubernetes cluster of one node whose pods really run. node.sh explains how it is kept apart from the host."""
 
+import os
 import shlex
 import subprocess
 import sys
@@ -11,6 +12,7 @@ from tempfile import TemporaryFile
 
 from apis.meta.encoding import codec
 from tests.helpers.clients.api import Object
+from tests.helpers.network.company_proxy import PROXY_VARIABLES
 from tests.helpers.server.process import ROOT
 
 WAIT_SECONDS = 300
@@ -117,7 +119,11 @@ def until(read: Callable[[], object], expected: object = True) -> None:
 def running_node(folder: Path) -> Iterator[Node]:
     """Builds the image and boots a node in an empty folder. The node ends with this process at the latest."""
     with subprocess.Popen(
-        [Path(__file__).with_name("node.sh"), folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        [Path(__file__).with_name("node.sh"), folder],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        text=True,
+        env=os.environ | PROXY_VARIABLES,
     ) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == "ready\n", f"the node did not start; see {folder}/log"

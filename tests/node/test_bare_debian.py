@@ -10,6 +10,7 @@ import pytest
 import requests
 
 from tests.helpers.documented import example
+from tests.helpers.network.company_proxy import PROXY_VARIABLES
 from tests.helpers.server.demo import running_demo
 from tests.helpers.server.process import ROOT
 
@@ -20,6 +21,7 @@ _TRUSTED = "/etc/ssl/host.crt"
 _ENVIRONMENT = (
     *("PATH=/usr/sbin:/usr/bin", "HOME=/root", "LANG=C.UTF-8", f"PIP_CERT={_TRUSTED}"),
     *("TTY_COMPATIBLE=1", "TERM=xterm", "COLUMNS=120"),
+    *(f"{name}={value}" for name, value in PROXY_VARIABLES.items()),
 )
 _NOT_IN_A_CLONE = (
     *(".git", ".venv", ".hypothesis", ".*_cache"),
@@ -34,7 +36,7 @@ def debian(tmp_path: Path) -> Path:
     if os.geteuid() or not all(map(shutil.which, ("buildah", "debootstrap", "micromamba"))):
         (pytest.fail if os.environ.get("CI") else pytest.skip)("needs root and image.sh's programs")
     root = tmp_path / "debian"
-    subprocess.run([ROOT / "tests/node/image.sh", "debian", root], check=True)
+    subprocess.run([ROOT / "tests/node/image.sh", "debian", root], env=os.environ | PROXY_VARIABLES, check=True)
     for name in ("etc/hosts", "etc/resolv.conf"):
         shutil.copy(Path("/", name), root / name)
     shutil.copy("/etc/ssl/certs/ca-certificates.crt", f"{root}{_TRUSTED}")

@@ -112,7 +112,7 @@ class EtcdProcess:
             assert self._process is not None
             assert self._process.poll() is None, "etcd ended at start"
             try:
-                with urllib.request.urlopen(request, timeout=1):
+                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=1):
                     return
             except (urllib.error.URLError, OSError):
                 assert time.monotonic() < until, "etcd does not answer"
