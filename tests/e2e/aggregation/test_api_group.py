@@ -57,6 +57,18 @@ def test_the_clusters_openapi_has_our_kinds_and_its_own(cluster) -> None:
     cluster.wait(merged)
 
 
+async def test_an_outdated_hash_gets_the_current_openapi_document_which_may_not_be_cached(cluster) -> None:
+    """After an upgrade, kube-apiserver's index has the previous version's hash for up to a minute."""
+    path = "/openapi/v3/apis/garden.sapcloud.io/v1beta1"
+    current = cluster.kubectl("get", "--raw", path).stdout
+
+    async with cluster.session() as session, session.get(f"{path}?hash=0", allow_redirects=False) as response:
+        assert response.status == 200
+        assert await response.read() == current
+        assert set(response.headers.getall("Cache-Control")) == {"no-cache, private"}
+        assert "Expires" not in response.headers
+
+
 def test_a_quota_is_charged_and_refuses_shoots_that_exceed_it(cluster, namespace) -> None:
     cluster.apply(a_shoot(namespace=namespace))
     too_large = a_shoot(name="large", namespace=namespace)
