@@ -76,15 +76,30 @@ async def test_both_kinds_of_watches_share_the_tenants_limit(server, tenants) ->
     await until_freed(tenants)
 
 
-async def test_a_client_may_send_1000_messages_of_1_kib_and_pings_are_answered(server) -> None:
-    async with raw_websocket(server) as client:
-        for number in range(200):
-            payload = str(number).encode()
-            client.writer.write(frame(WSMsgType.TEXT, b"x" * 1024) * 4 + frame(WSMsgType.PING, payload))
-            assert await client.receive() == (WSMsgType.PONG, payload)
+async def test_a_client_may_send_60_messages_of_1_kib_and_then_two_in_each_second(server) -> None:
+    async with raw_websocket(server, f"{WATCH}&timeoutSeconds=3600") as client:
+        with pytest.MonkeyPatch.context() as patch:
+            clock = Clock.of_event_loop(patch)
+            for seconds in [0] * 30 + [1] * 1200:
+                clock.now += seconds
+                payload = str(clock.now).encode()
+                client.writer.write(frame(WSMsgType.TEXT, b"x" * 1024) + frame(WSMsgType.PING, payload))
+                assert await client.receive() == (WSMsgType.PONG, payload)
 
-        await store(server)
-        assert (await client.event())["type"] == "ADDED"
+            await store(server)
+            assert (await client.event())["type"] == "ADDED"
+
+
+@pytest.mark.parametrize("at_once", [990, 10, 1])
+async def test_a_client_that_pings_too_quickly_loses_its_watch_however_long_it_was_silent(server, at_once) -> None:
+    async with raw_websocket(server) as client:
+        with pytest.MonkeyPatch.context() as patch:
+            Clock.of_event_loop(patch).now += 600
+            for number in range(61):
+                if number % at_once == 0:
+                    client.writer.write(frame(WSMsgType.PING) * at_once)
+                expected = (WSMsgType.PONG, b"") if number < 60 else closing(WSCloseCode.POLICY_VIOLATION)
+                assert await client.receive() == expected
 
 
 async def test_the_timeouts_for_requests_and_idle_connections_do_not_apply(server) -> None:
@@ -135,7 +150,9 @@ async def test_the_close_frame_says_why_a_client_has_ended_its_watch(server, ten
         await until_freed(tenants)
 
 
-@pytest.mark.parametrize("sent", [endless_message(), PING * 100], ids=["endless message", "burst"])
+@pytest.mark.parametrize(
+    "sent", [endless_message(), frame(WSMsgType.BINARY, bytes(1024)) * 10], ids=["endless message", "burst"]
+)
 async def test_a_client_that_sends_too_much_at_once_is_disconnected(server, tenants, sent) -> None:
     async with raw_websocket(server) as client:
         client.writer.write(sent)
