@@ -126,7 +126,8 @@ def _validate_address(config: Config) -> None:
         raise ConfigError(
             f"--bind-address {address} is not allowed: without a kubeconfig, the server runs "
             "stand-alone and gives every authenticated user full access, so it listens only on "
-            "loopback addresses. To expose it anyway, set --stand-alone, --tls-cert-file, "
+            "loopback addresses. To run it behind a cluster, first run `quotaapi register` with this "
+            "--data-dir. To expose a stand-alone server, set --stand-alone, --tls-cert-file, "
             "--tls-private-key-file, and either --token-auth-file or --client-ca-file"
         )
 
