@@ -56,7 +56,8 @@ def _relay(one: socket.socket, other: socket.socket) -> None:
     peers = {one.fileno(): (one, other), other.fileno(): (other, one)}
     readable = select.poll()
     for side in (one, other):
-        side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if side.family != socket.AF_UNIX:
+            side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         readable.register(side, select.POLLIN)
     while True:
         for descriptor, _ in readable.poll():
