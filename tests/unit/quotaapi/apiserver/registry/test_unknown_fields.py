@@ -18,7 +18,10 @@ from tests.helpers.status_errors import raises_status
 
 PATH = "spec.aws.constraints.machineTypes[0].gpus"
 TOLD = f'unknown field "{PATH}" (it is ignored; did you mean "gpu"?)'
-REFUSED = f'CloudProfile in version "v1beta1" cannot be handled as a CloudProfile: strict decoding error: {TOLD}'
+REFUSED = (
+    'CloudProfile in version "v1beta1" cannot be handled as a CloudProfile: '
+    f'strict decoding error: unknown field "{PATH}" (did you mean "gpu"?)'
+)
 
 
 def misspelt(**metadata: object) -> Object:
@@ -101,6 +104,22 @@ async def test_an_apply_refuses_unknown_fields_unless_they_are_stored(exists: bo
     assert (caught.value.code, caught.value.message) == (400, REFUSED)
     assert silent.warnings == again.warnings == ()
     assert machine(rig)["gpus"] == "8"
+
+
+async def test_only_a_warning_says_that_the_field_is_ignored() -> None:
+    rig = Rig(SHOOT)
+    await rig.create(with_worker())
+    changed = rig.objects["a"] | {"spec": with_worker(maxSurg=2)["spec"]}
+    patch = merging({"spec": changed["spec"]})
+
+    with pytest.raises(StatusError, match="maxSurge") as updated:
+        await rig.update(changed, field_validation="Strict")
+    with pytest.raises(StatusError, match="maxSurge") as patched:
+        await rig.patch("a", patch, field_validation="Strict")
+    [warning] = (await rig.patch("a", patch)).warnings
+
+    assert "ignored" not in updated.value.message + patched.value.message
+    assert "ignored" in warning
 
 
 async def test_a_misspelled_required_field_is_reported_under_both_names() -> None:
