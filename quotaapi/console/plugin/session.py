@@ -26,6 +26,8 @@ class Session:
 
     A session works in one namespace. If `namespace` is empty, it covers all namespaces. `is_explicit` is true if
     the user chose the namespace with a flag, and false if it comes from their kubeconfig.
+
+    Like kubectl, it prints each of the server's warnings only once. `printed_warnings` has those that it has printed.
     """
 
     def __init__(
@@ -35,6 +37,7 @@ class Session:
         self.namespace = namespace
         self.clock = clock
         self.is_explicit = is_explicit
+        self.printed_warnings: set[str] = set()
 
     @property
     def home(self) -> str:
@@ -106,7 +109,9 @@ class Session:
 
     def within(self, namespace: str) -> "Session":
         """Returns a session for another namespace, over the same connection."""
-        return Session(self.client, namespace, self.clock)
+        session = Session(self.client, namespace, self.clock)
+        session.printed_warnings = self.printed_warnings
+        return session
 
     @property
     def server(self) -> str:
@@ -127,7 +132,9 @@ class Session:
         """Sends a request to any path of the server, prints its warnings, and returns the body."""
         response = await call(self.client, method, path, body, **options)
         for warning in response.warnings:
-            note(f"Warning: {warning}")
+            if warning not in self.printed_warnings:
+                self.printed_warnings.add(warning)
+                note(f"Warning: {warning}")
         found: Object = response.body
         return found
 

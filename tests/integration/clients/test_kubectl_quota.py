@@ -199,6 +199,22 @@ def test_whether_a_cluster_fits_and_what_would(quota: Run) -> None:
     assert re.search(r"expire.* \d{4}-\d\d-\d\d", smaller.stdout)
 
 
+@pytest.mark.parametrize("count", [1, 2])
+def test_why_prints_each_warning_once(quota: Run, count: int) -> None:
+    shoots = []
+    for number in range(count):
+        shoot = yaml.safe_load((ROOT / "hack" / "examples" / "6-shoot-too-large.yaml").read_text())
+        shoot["metadata"]["name"] = f"shoot-{number}"
+        shoot["spec"] |= {"common": 1, f"own{number}": 1}
+        shoot["spec"]["cloud"]["aws"]["workers"][0]["autoScalerMax"] = 1
+        shoots.append(shoot)
+
+    done = quota("why", "-f", "-", stdin=yaml.safe_dump_all(shoots))
+
+    fields = re.findall(r'unknown field "spec\.(\w+)"', done.stdout + done.stderr)
+    assert sorted(fields) == ["common", *(f"own{number}" for number in range(count))]
+
+
 async def test_warnings_of_the_api_go_to_standard_error(capsys) -> None:
     client = AsyncMock()
     client.request.return_value = KubeResponse(201, {}, warnings=("ask earlier",))
