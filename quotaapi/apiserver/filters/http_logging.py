@@ -1,6 +1,6 @@
 """Logs requests using the same keys as kube-apiserver's `httplog`.
 
-The log entry for a slow request includes the duration of each step.
+The log entry for a slow request includes the duration of each step, and the entry for a failed one includes the reason.
 """
 
 import logging
@@ -13,6 +13,7 @@ from aiohttp import web
 
 from apis.meta import trace
 from apis.meta.trace import Trace
+from apis.meta.unstructured import list_at, text_at
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.https.addresses import client_address
 from quotaapi.kube.kube_api import BATCH
@@ -27,6 +28,12 @@ SLOW_LINE_SECONDS: Final = 0.1
 
 When the server is overloaded, every request is slow, and logging all of them would add to the load.
 """
+
+_MAX_FIELD_LENGTH: Final = 1024
+"""The maximum number of characters in a field of a failed request's entry. An error can quote megabytes of input."""
+
+_MAX_CAUSES_LENGTH: Final = 4096
+"""The same limit for the field `causes`, which may have to name dozens of quotas."""
 
 _LOST_RACE: Final = (HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT, HTTPStatus.UNPROCESSABLE_ENTITY)
 """The responses that one replica of a controller gets if another has just made the same change.
@@ -88,10 +95,34 @@ def _write(exchange: Exchange, status: int, steps: Trace, *, is_slow: bool) -> N
         "srcIP": client_address(exchange.request.remote),
         "resp": status,
     }
+    if exchange.failure_message:
+        fields = {key: _bounded(value) if isinstance(value, str) else value for key, value in fields.items()}
+        fields |= _failure_fields(exchange)
     if is_slow:
         durations = steps.durations()
         fields["steps"] = ", ".join(f"{name} {_shown(duration)}" for name, duration in durations.items())
     _log.log(logging.WARNING if is_slow else logging.INFO, "HTTP", extra={"fields": fields})
+
+
+def _failure_fields(exchange: Exchange) -> dict[str, str]:
+    """Returns the fields that say which object was refused, and why.
+
+    If the message has to be shortened, the fields of its causes are listed too, without their subscripts. For a
+    refusal by quotas, those are the names of the quotas.
+    """
+    message = exchange.failure_message
+    fields = {"name": _bounded(exchange.refused_name), "reason": _bounded(message)}
+    if fields["reason"] != message:
+        named = (text_at(cause, "field").partition("[")[0] for cause in list_at(exchange.failure_details, "causes"))
+        fields["causes"] = _bounded(", ".join(dict.fromkeys(filter(None, named))), _MAX_CAUSES_LENGTH)
+    return {key: text for key, text in fields.items() if text}
+
+
+def _bounded(text: str, length: int = _MAX_FIELD_LENGTH) -> str:
+    """Escapes a text that isn't printable, and cuts out the middle of one that is longer than `length`."""
+    if not text.isprintable():
+        text = text.encode("unicode_escape").decode()
+    return text if len(text) <= length else f"{text[: length // 2]} ... {text[-length // 2 :]}"
 
 
 def _shown(seconds: float) -> str:

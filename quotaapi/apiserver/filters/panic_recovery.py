@@ -38,4 +38,6 @@ def _failure(exchange: Exchange, error: StatusError) -> web.StreamResponse:
         if (transport := exchange.request.transport) is not None:
             transport.abort()
         raise ConnectionError(f"after the response had begun: {error}")
+    exchange.failure_message = error.log_message
+    exchange.failure_details = error.details
     return respond.failure(exchange, error)

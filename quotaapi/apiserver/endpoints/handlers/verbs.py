@@ -8,6 +8,7 @@ from aiohttp import web
 from apis.meta import errors
 from apis.meta.api_group import ApiGroup
 from apis.meta.encoding import codec
+from apis.meta.unstructured import text_at
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.body import read_object, read_options
@@ -72,7 +73,11 @@ async def create(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse
     if exchange.may_send_status:
         options = replace(options, may_send_status=True)
     transform.check_response(exchange, representation)
-    written = await api.mutations.run(rest.create(exchange.user, info.namespace, body, options))
+    try:
+        written = await api.mutations.run(rest.create(exchange.user, info.namespace, body, options))
+    except errors.StatusError:
+        exchange.refused_name = text_at(body.value, "metadata", "name")
+        raise
     return await transform.write_response(exchange, rest.resource, written, representation)
 
 

@@ -19,7 +19,9 @@ def curl_advice(body: bytes) -> Iterator[None]:
         yield
     except errors.StatusError as error:
         if error.code == 400 and (advice := _advice(body)):
-            raise errors.bad_request(f"{error.message}. {advice}") from None
+            advised = errors.bad_request(f"{error.message}. {advice}")
+            advised.log_message = error.log_message
+            raise advised from None
         raise
 
 

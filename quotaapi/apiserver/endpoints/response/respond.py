@@ -65,6 +65,7 @@ def text(exchange: Exchange, body: str, *, status: int = 200) -> web.Response:
 
 def no_such_page(exchange: Exchange) -> web.Response:
     """Returns the 404 for an unknown path, with the message of Go's net/http."""
+    exchange.failure_message = "page not found"
     return text(exchange, "404 page not found\n", status=404)
 
 
