@@ -291,4 +291,4 @@ def _targets(budgets: Mapping[Key, Mapping[str, Spent]], spenders: Spenders) -> 
 
 
 def _spent_text(cause: Cause) -> str:
-    return f"The budget for {cause.metric} of quota {cause.quota} is spent"
+    return f"The {cause.metric} budget of quota {cause.quota} is spent"
