@@ -40,7 +40,10 @@ class OtherLimit:
 
 @dataclass(frozen=True, slots=True)
 class Increase:
-    """The effect of a grant on one limit, budget or cluster lifetime. An example of `text` is "8 more: 12 to 20"."""
+    """The effect of a grant on one limit, budget or cluster lifetime.
+
+    An example of `text` is "from 12 to 20 (8 more)".
+    """
 
     subject: str
     text: str
@@ -78,7 +81,8 @@ def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppl
     if days and now:
         before = now - earlier.get("additionalLifetimeDays", 0)
         other_limits = list(_shorter_lifetimes(others, before + days))
-        found.append(Increase("days of lifetime", f"{days} more: {before} to {before + days}", "", other_limits))
+        text = f"from {before} to {before + days} ({days} more)"
+        found.append(Increase("days of lifetime", text, "", other_limits))
     return found
 
 
@@ -133,7 +137,8 @@ def _increase(
     unit = "" if own.metric == COST else " in hours"
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
     rate = " per hour" if own.metric == COST and not is_budget else ""
-    text = f"{added} more{rate}: {old} to {new}{' for the whole quota' if own.shared else ''}"
+    sharing = ", shared by all of the quota's namespaces" if own.shared else ""
+    text = f"from {old} to {new}{rate} ({added} more){sharing}"
     return Increase(subject, text, used, [_other_limit(own, other, added_nanos) for other in others])
 
 

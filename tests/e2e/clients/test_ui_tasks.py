@@ -245,7 +245,7 @@ def test_an_admin_exports_the_last_quarter(admin) -> None:
 def test_an_admin_grants_half_of_a_request(admin, cluster) -> None:
     admin.sees("4 more GPUs", "#attention")
     admin.click("climate/more-gpus")
-    admin.sees("4 more: 8 to 12")
+    admin.sees("from 8 to 12 (4 more)")
     admin.fill({"GPUs": "2"})
     admin.click("Grant")
 

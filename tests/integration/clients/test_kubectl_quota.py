@@ -279,7 +279,7 @@ def test_approve_shows_the_terms_and_asks(examples, small, monkeypatch, capsys, 
     shown = [cells(line) for line in capsys.readouterr().err.splitlines()]
     for row in (["Requested", "cpu: 2"], ["Requested by", "admin"], ["To grant", "cpu: 1"]):
         assert row in shown
-    assert ["Effect", "cpu: 1 more: 20 to 21"] in shown
+    assert ["Effect", "cpu: from 20 to 21 (1 more)"] in shown
 
 
 def test_budget_is_requested_and_granted_in_part(examples: ServerProcess, capsys) -> None:

@@ -51,15 +51,15 @@ def test_an_admin_sees_that_the_total_is_too_small_and_grants_half(site, home, n
     page.press("Requests")
     page.press(f"{namespace}/more")
     page.shows("dd", ADMIN)
-    page.shows(".increase.ok", "CPUs", "8 more: 20 to 28")
-    page.shows(".increase.over", "GPUs", "4 more: 4 to 8")
+    page.shows(".increase.ok", "CPUs", "from 20 to 28 (8 more)")
+    page.shows(".increase.over", "GPUs", "from 4 to 8 (4 more)")
     page.shows(f".increase {ERROR}", f"{home}/total", "1 of 1")
 
     assert page.texts("fieldset button") == ["Grant", "Deny"]
     page.fill({"CPUs": "4", "GPUs": "2"})
     page.press("Grant")
 
-    page.shows(".increase", "CPUs", "4 more: 20 to 24")
+    page.shows(".increase", "CPUs", "from 20 to 24 (4 more)")
     (request,) = items(site, namespace, "quotarequests")
     assert request["status"]["granted"] == {"metrics": {"cpu": "4", "gpu": "2"}}
     assert page.clicks <= MAX_CLICKS
@@ -76,7 +76,7 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(si
 
     assert site.plugin(site.user(f"approver@{home}"), "approve", name, "-n", team, "--yes") == 0
 
-    assert mentions(capsys.readouterr().err, "2 more: 5 to 7", "whole quota")
+    assert mentions(capsys.readouterr().err, "from 5 to 7 (2 more)", "all of the quota's namespaces")
     assert "Pods 7 left" in user_view(site, team).text()
     assert f"{team}/{name}" in Reader(site.url, site.user(ADMIN), f"/quotas/{home}/all").text()
     user = site.user(f"edit@{team}")
@@ -97,7 +97,7 @@ def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_p
     assert site.plugin(user, "approve", "more", "-n", namespace, "--yes") == 0
 
     for text in (page.text(), capsys.readouterr().err):
-        assert "4 more: 4 to 8" in text
+        assert "from 4 to 8 (4 more)" in text
         assert mentions(text, "8 left", f"{home}/total", "1 of 1", "Other quotas")
 
 
@@ -109,7 +109,7 @@ def test_an_admin_grants_a_part_of_a_budget(site, home, namespace) -> None:
     page.fill({"GPU budget": "25"})
     page.press("Grant")
 
-    page.shows(".increase", "gpu budget", "hours", "25 more: 100 to 125")
+    page.shows(".increase", "gpu budget", "hours", "from 100 to 125 (25 more)")
 
 
 def test_a_spent_budget_leaves_nothing_whatever_the_limit_has_left(site, home, namespace) -> None:

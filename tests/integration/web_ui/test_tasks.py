@@ -239,7 +239,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> No
     browser.press(name)
     browser.fill({"CPUs": "4"})
     browser.press("Grant")
-    browser.sees("4 more: 20 to 24")
+    browser.sees("from 20 to 24 (4 more)")
     browser.press("Take back")
     browser.shows(EFFECT, namespace, "4 more CPUs")
     browser.press("Confirm")

@@ -153,7 +153,7 @@ def test_an_admin_without_the_role_of_an_approver_is_told_how_to_get_it(site) ->
 
     page.press("vision/more")
 
-    assert "1 more: 2 to 3" in page.text()
+    assert "from 2 to 3 (1 more)" in page.text()
     assert f"--clusterrole=quotaapi:approver --user={LOCAL}" in page.text()
     assert not list(page.page.iter("button"))
 

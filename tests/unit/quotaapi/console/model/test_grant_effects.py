@@ -36,7 +36,7 @@ def test_the_total_of_another_account_does_not_count() -> None:
 
     (effect,) = increases(decided(REQUEST), {"metrics": {"gpus": "8"}}, [SHARE, other])
 
-    assert (effect.text, effect.other_limits) == ("8 more: 12 to 20", [])
+    assert (effect.text, effect.other_limits) == ("from 12 to 20 (8 more)", [])
 
 
 def test_a_new_decision_replaces_the_earlier_grant() -> None:
@@ -45,7 +45,7 @@ def test_a_new_decision_replaces_the_earlier_grant() -> None:
 
     gpu, days = increases(request, terms, [SHARE, applied("total", scope="secret", days=9)])
 
-    assert (gpu.text, days.text) == ("2 more: 4 to 6", "3 more: 7 to 10")
+    assert (gpu.text, days.text) == ("from 4 to 6 (2 more)", "from 7 to 10 (3 more)")
     assert (gpu.usable, days.usable) == (True, False)
 
 
