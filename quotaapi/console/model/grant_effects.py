@@ -106,7 +106,10 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     budget = dict_at(terms, "budget", "metrics")
     parts = []
     for name, amount in sorted(metrics.items()):
-        noun = "cost per hour" if name == COST else metric_noun(name, metrics)
+        if name == COST:
+            parts.append(f"{readable(COST, amount)}{unit_suffix(COST, currency)} more per hour")
+            continue
+        noun = metric_noun(name, metrics)
         singular = amount == "1" and metric_title(name) != name
         parts.append(f"{readable(name, amount)} more {noun.removesuffix('s') if singular else noun}")
     for name, amount in sorted(budget.items()):
