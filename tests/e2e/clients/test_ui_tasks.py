@@ -247,7 +247,7 @@ def test_an_admin_grants_half_of_a_request(admin, cluster) -> None:
     admin.click("climate/more-gpus")
     admin.sees("from 8 to 12 (4 more)")
     admin.fill({"GPUs": "2"})
-    admin.click("Grant")
+    admin.click("Approve")
 
     status = cluster.get("quotarequest", "more-gpus", "-n", "climate")["status"]
     assert (status["phase"], status["decidedBy"]) == ("Granted", "sam")

@@ -55,9 +55,9 @@ def test_an_admin_sees_that_the_total_is_too_small_and_grants_half(site, home, n
     page.shows(".increase.over", "GPUs", "from 4 to 8 (4 more)")
     page.shows(f".increase {ERROR}", f"{home}/total", "1 of 1")
 
-    assert page.texts("fieldset button") == ["Grant", "Deny"]
+    assert page.texts("fieldset button") == ["Approve", "Deny"]
     page.fill({"CPUs": "4", "GPUs": "2"})
-    page.press("Grant")
+    page.press("Approve")
 
     page.shows(".increase", "CPUs", "from 20 to 24 (4 more)")
     (request,) = items(site, namespace, "quotarequests")
@@ -107,7 +107,7 @@ def test_an_admin_grants_a_part_of_a_budget(site, home, namespace) -> None:
     page = Reader(site.url, ADMIN, f"/requests/{namespace}/more")
 
     page.fill({"GPU budget": "25"})
-    page.press("Grant")
+    page.press("Approve")
 
     page.shows(".increase", "gpu budget", "hours", "from 100 to 125 (25 more)")
 
@@ -310,7 +310,7 @@ def test_bad_input_gets_a_sentence_at_its_field(site, unchanged, form, label, te
         "team": ("/quotas/new", quota | {LABELS: "*"}, "Continue"),
         "bind": (f"/quotas/{home}/share/bind", {"Bind to namespace": home}, "Bind"),
         "ask": (f"/namespaces/{namespace}/ask?quota={home}/share", {"cpu": "1", "Reason": "x"}, "Send the request"),
-        "decide": (f"/requests/{namespace}/more", {}, "Grant"),
+        "decide": (f"/requests/{namespace}/more", {}, "Approve"),
         "fit": (f"/namespaces/{namespace}/fit", {}, "Check the manifest"),
         "amounts": (f"/namespaces/{namespace}/fit-amounts", {}, "Check"),
     }[form]

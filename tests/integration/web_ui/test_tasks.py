@@ -142,10 +142,10 @@ def test_a_decision_is_about_the_request_that_was_read(site, home, namespace) ->
     site.api("DELETE", path)
     site.have(request_of(namespace, home, expirationTime=until, reason="something else"))
 
-    page.press("Grant")
+    page.press("Approve")
     assert "something else" in page.text()
     assert site.api("GET", path).json()["status"]["phase"] == "Pending"
-    page.press("Grant")
+    page.press("Approve")
     assert site.api("GET", path).json()["status"]["granted"]["expirationTime"] == until
 
 
@@ -238,7 +238,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> No
     browser.open(f"{site.url}/requests?requests={namespace}", ADMIN)
     browser.press(name)
     browser.fill({"CPUs": "4"})
-    browser.press("Grant")
+    browser.press("Approve")
     browser.sees("from 20 to 24 (4 more)")
     browser.press("Take back")
     browser.shows(EFFECT, namespace, "4 more CPUs")
@@ -246,7 +246,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> No
     browser.sees("Denied")
 
     browser.open(f"{site.url}/requests/{name}", user)
-    assert not browser.offers("Grant")
+    assert not browser.offers("Approve")
     browser.press("Withdraw")
     browser.press("Withdraw the request")
     browser.sees("No requests")
