@@ -18,7 +18,7 @@ class EgressProxy(Balancer):
     Nothing else is reachable. That includes the cluster IPs, as on a control plane without kube-proxy.
     """
 
-    address_family = socket.AF_UNIX  # Over TCP, kube-apiserver would insist on TLS.
+    address_family: int = socket.AF_UNIX  # Over TCP, kube-apiserver would insist on TLS.
     target = ""
 
     def server_bind(self) -> None:
