@@ -176,7 +176,8 @@ def test_without_routing_an_ipv4_address_needs_no_kube_proxy(kube_bin: Path, tmp
             site.move_to(IPV6_ADDRESS)
             site.cluster.wait(lambda: mentions(site.doctor().stdout, "kube-proxy", "DNS name"))
 
-            site.move_to(NAME)
+            site.move_to(OTHER_ADDRESS)
+            site.cluster.wait(lambda: site.routing_objects() == ["Service"])
             site.cluster.wait(site.works)
 
 
