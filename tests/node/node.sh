@@ -51,7 +51,7 @@ flock --nonblock 8 || { echo "$0: another node is running" >&2; exit 1; }
 [[ -e $tools/complete ]] || fetch_tools >&2 </dev/null
 "$here/image.sh" save "$folder/lib/images" "$tools/bin/busybox" </dev/null
 # The downloads are done, and the node couldn't reach a proxy.
-unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
+unset http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
 ln -s "$tools" "$folder/lib/tools"
 cp -r "$here/config" "$folder/lib"
 case ${NODE_IP_FAMILY:=IPv4} in
@@ -71,7 +71,7 @@ create_cgroups
     cat >"$folder/run" <<END
 #!/bin/sh
 # Runs a command on the node, as the cluster's administrator.
-unset http_proxy https_proxy HTTP_PROXY HTTPS_PROXY
+unset http_proxy https_proxy all_proxy HTTP_PROXY HTTPS_PROXY ALL_PROXY
 export PATH="$PATH:$tools/usr/bin" KUBECONFIG=/var/lib/super-admin.conf KUBECACHEDIR=/var/lib/kubectl CONTROLLERS="$CONTROLLERS"
 exec nsenter --net=/proc/$pid/ns/net --mount=/proc/$pid/ns/mnt --pid=/proc/$pid/ns/pid_for_children --wdns="\$PWD" "\$@"
 END

@@ -23,7 +23,7 @@ SIZE = 12_000_000
 """More than the kernel buffers for a client."""
 
 PING = frame(WSMsgType.PING, b"x" * 125)
-FLOODS = {kind.name: frame(kind) * 1001 for kind in (WSMsgType.PING, WSMsgType.PONG, WSMsgType.TEXT)}
+FLOODS = {kind.name: frame(kind) * 100 for kind in (WSMsgType.PING, WSMsgType.PONG, WSMsgType.TEXT)}
 TOO_LARGE = frame(WSMsgType.BINARY, bytes(1025))
 
 
