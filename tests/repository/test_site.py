@@ -133,7 +133,7 @@ def test_the_copy_button_takes_the_commands_without_prompts_and_output(site: Pat
 
     copied = browser.run("""let copied;
         document.execCommand = () => (copied = document.querySelector("textarea").value);
-        document.querySelector(".copybtn").click();
+        document.querySelector(".highlight-console .copybtn").click();
         return copied""")
 
     assert copied.strip() == "kubectl apply -f pod.yaml"
