@@ -1,18 +1,14 @@
 """The documented commands put a server behind kube-apiserver, and keep it there."""
 
-import re
 import shlex
-import ssl
 import stat
 import subprocess
 import sys
 from base64 import urlsafe_b64decode
 from collections.abc import Iterator
-from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from uuid import uuid4
 
 import pytest
 import yaml
@@ -20,81 +16,36 @@ import yaml
 from apis.garden.v1beta1.metering.meter import METERED_LABEL
 from apis.meta.encoding.codec import decode_json
 from quotaapi.apiserver.certificates.authorities import first_expiry
-from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
-from tests.helpers.documented import example, steps_in
+from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster, try_create
 from tests.helpers.kubernetes.environment import quotaapi, wait_until_served
 from tests.helpers.kubernetes.people import refusal, user_with_role
+from tests.helpers.kubernetes.register_guide import GUIDE, Site, errors_in
+from tests.helpers.kubernetes.sessions import follow
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_binding, a_core, a_pod, a_quota
-from tests.helpers.server.process import GROUP_PATH, ROOT
-from tests.helpers.server.python_process import python
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-GUIDE = "docs/tasks/register.md"
 TUTORIAL = "docs/gardener/tutorial.md"
 EXAMPLES = ROOT / "hack/examples"
-
-
-@dataclass(frozen=True)
-class Site:
-    cluster: RealCluster
-    register: list[str]
-    port: int
-    files: RegistrationFiles
-
-    def read_as_new_user(self) -> subprocess.CompletedProcess[bytes]:
-        """Sends a request for which the server has no cached decision."""
-        return self.cluster.kubectl("get", "--raw", f"{GROUP_PATH}/cloudprofiles", f"--as={uuid4()}", check=False)
-
-    def certificate(self) -> str:
-        return ssl.get_server_certificate(("127.0.0.1", self.port))
-
-    def doctor(self) -> subprocess.CompletedProcess[str]:
-        return python.run("-m", "quotaapi", "doctor", f"--kubeconfig={self.cluster.admin}")
 
 
 @pytest.fixture(scope="module")
 def site(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     directory = tmp_path_factory.mktemp("without-helm")
-    data = directory / "data"
     with (
         running_etcd(directory / "etcd") as etcd,
         RealCluster(kube_bin, directory / "cluster", etcd.endpoint) as cluster,
     ):
-        port = reserved_port(cluster)
-        local = {"$HOST": "localhost", "::": "127.0.0.1", "8443": str(port), "cluster.data": str(data)}
-        lines = example(GUIDE, "two-commands").splitlines()
-        register, serve = ([local.get(word, word) for word in line.split()] for line in lines)
-        quotaapi(cluster, *register[1:])
-        with subprocess.Popen([sys.executable, "-m", *serve], cwd=ROOT) as server:
-            try:
-                wait_until_served(cluster)
-                yield Site(cluster, register[1:], port, RegistrationFiles.of(data))
-            finally:
-                server.terminate()
-
-
-def follow(cluster: RealCluster, session: str) -> None:
-    """Runs a session of the tutorial in one shell, and checks that it prints the lines that the page shows.
-
-    A cluster prints further lines, such as warnings about the Secret and the objects of the other examples.
-    """
-    commands, outputs = zip(*steps_in(example(TUTORIAL, session)), strict=True)
-    script = shlex.quote("\n".join(commands))
-    terminal = {"TTY_COMPATIBLE": "1", "TERM": "xterm", "COLUMNS": "120"}
-    # The page shows errors too. Unlike Python's timeout, this one also ends the commands that the shell has started.
-    printed = cluster.shell(f"cd {ROOT}; echo y | timeout 120 bash -c {script} 2>&1 || test $? != 124", **terminal)
-
-    printed = re.sub(r"\x1b\[[0-9;]*m| from \S+ namespace", "", printed).replace("[y/N] ", "[y/N] y\n")
-    lines = (" ".join(line.split()) for line in printed.splitlines())
-    for shown in filter(None, "\n".join(outputs).splitlines()):
-        without_age = re.sub(r" \d+s$", " …", " ".join(shown.split()))
-        pattern = re.escape(without_age).replace("…", ".*")
-        assert any(re.fullmatch(pattern, line) for line in lines), f"{shown}\nis missing from\n{printed}"
+        site = Site(cluster, directory / "data")
+        quotaapi(cluster, *site.register)
+        with site.serving():
+            wait_until_served(cluster)
+            yield site
 
 
 @pytest.fixture
@@ -111,11 +62,11 @@ def _without_examples_afterwards(site: Site) -> Iterator[None]:
 def test_the_tutorial_can_follow_the_guide_and_cleans_up_after_both(site: Site) -> None:
     cluster = site.cluster
     cluster.shell(example(GUIDE, "check"))
-    applied = cluster.shell(f"cd {ROOT}; ! {example(GUIDE, 'examples')}")
+    applied = site.apply_examples()
     assert "garden.sapcloud.io/longer-life created" in applied
 
     for session in ("first-session", "limit-range", "plugin-session", "clean-up"):
-        follow(cluster, session)
+        follow(cluster, example(TUTORIAL, session), cluster.admin)
 
     kinds = "shoots,shootlimitranges,cloudaccounts,quotarequests,squota,cloudprofiles"
     remaining = cluster.get(kinds, "-A")["items"]
@@ -125,10 +76,9 @@ def test_the_tutorial_can_follow_the_guide_and_cleans_up_after_both(site: Site) 
 @pytest.mark.usefixtures("_without_examples_afterwards")
 def test_the_examples_apply_and_a_member_has_a_second_shoot_refused(site: Site) -> None:
     cluster = site.cluster
-    _, *apply = shlex.split(example(GUIDE, "examples").replace("hack/examples", str(EXAMPLES)))
-    applied = cluster.kubectl(*apply, check=False).stderr.decode()
+    applied = site.apply_examples()
 
-    (error,) = (line for line in applied.splitlines() if not line.startswith("Warning"))
+    (error,) = errors_in(applied)
     assert mentions(error, "exceeded quota: trial-project")
     assert mentions(applied, "garden-trial/trial-account", "not checked")
 

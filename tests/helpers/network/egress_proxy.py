@@ -9,17 +9,16 @@ from pathlib import Path
 from uuid import uuid4
 
 from apis.meta.encoding.codec import encode_yaml
-from tests.helpers.network.balancer import Balancer
+from tests.helpers.network.tunnel_proxy import TunnelProxy
 
 
-class EgressProxy(Balancer):
-    """Connects kube-apiserver to the backends if it asks for `target`, such as `192.0.2.1:8443`.
+class EgressProxy(TunnelProxy):
+    """Connects kube-apiserver to the backends if it asks for `target`.
 
     Nothing else is reachable. That includes the cluster IPs, as on a control plane without kube-proxy.
     """
 
     address_family: int = socket.AF_UNIX  # Over TCP, kube-apiserver would insist on TLS.
-    target = ""
 
     def server_bind(self) -> None:
         # An abstract socket needs no file, whose path could be too long.
@@ -37,12 +36,3 @@ class EgressProxy(Balancer):
         path = directory / "egress.yaml"
         path.write_bytes(encode_yaml(configuration))
         return f"--egress-selector-config-file={path}"
-
-    def finish_request(self, request, client_address) -> None:
-        with request.makefile("rb", buffering=0) as lines:
-            request_line = lines.readline().decode()
-            while lines.readline().strip():
-                pass
-        if request_line.startswith(f"CONNECT {self.target} "):
-            request.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
-            super().finish_request(request, client_address)

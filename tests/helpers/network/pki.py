@@ -39,14 +39,18 @@ class Pair:
 class Authority:
     """Issues certificates like those of a cluster. Client certificates have no subject alternative names."""
 
-    def __init__(self, directory: Path, name: str, *, strict: bool = True) -> None:
-        """Creates a CA. Unless it is `strict`, Go accepts it, but Python 3.13's default context does not."""
+    def __init__(self, directory: Path, name: str, *, strict: bool = True, identifiers: bool = True) -> None:
+        """Creates a CA. Unless it is `strict`, Go accepts it, but Python 3.13's default context does not.
+
+        Without `identifiers`, neither the CA nor its client certificates have key identifiers.
+        """
         directory.mkdir(parents=True, exist_ok=True)
         self._directory = directory
         self._name = name
+        self._identifiers = identifiers
         self._key = ec.generate_private_key(ec.SECP256R1())
         subject = _subject(name, ())
-        builder = _builder(subject, subject, self._key.public_key()).add_extension(
+        builder = _builder(subject, subject, self._key.public_key(), identifiers=identifiers).add_extension(
             x509.BasicConstraints(ca=True, path_length=None), critical=True
         )
         if strict:
@@ -58,6 +62,12 @@ class Authority:
     @property
     def pem(self) -> str:
         return self.path.read_text()
+
+    def zero_serial_number(self) -> None:
+        """Gives the CA the serial number 0, as in older clusters. The package cryptography cannot create one."""
+        signer = self._directory / "signer.key"
+        signer.write_bytes(_pem(self._key))
+        self.path.write_text(openssl("x509", "-in", self.path, "-signkey", signer, "-set_serial", "0"))
 
     def client(
         self,
@@ -82,7 +92,7 @@ class Authority:
             )
             chain = between.public_bytes(serialization.Encoding.PEM)
         cert = (
-            _builder(_subject(common, groups), issuer, key.public_key(), valid)
+            _builder(_subject(common, groups), issuer, key.public_key(), valid, identifiers=self._identifiers)
             .add_extension(x509.ExtendedKeyUsage([purpose]), critical=False)
             .sign(signer, hashes.SHA256())
         )
@@ -130,10 +140,15 @@ def _subject(common: str, organizations: tuple[str, ...]) -> x509.Name:
 
 
 def _builder(
-    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePublicKey, valid: timedelta = timedelta(days=1)
+    subject: x509.Name,
+    issuer: x509.Name,
+    key: ec.EllipticCurvePublicKey,
+    valid: timedelta = timedelta(days=1),
+    *,
+    identifiers: bool = True,
 ) -> x509.CertificateBuilder:
     now = datetime.now(UTC)
-    return (
+    builder = (
         x509.CertificateBuilder()
         .subject_name(subject)
         .issuer_name(issuer)
@@ -141,9 +156,11 @@ def _builder(
         .serial_number(x509.random_serial_number())
         .not_valid_before(now - timedelta(minutes=5))
         .not_valid_after(now + valid)
-        .add_extension(x509.SubjectKeyIdentifier(_identifier(subject)), critical=False)
-        .add_extension(x509.AuthorityKeyIdentifier(_identifier(issuer), None, None), critical=False)
     )
+    if identifiers:
+        builder = builder.add_extension(x509.SubjectKeyIdentifier(_identifier(subject)), critical=False)
+        builder = builder.add_extension(x509.AuthorityKeyIdentifier(_identifier(issuer), None, None), critical=False)
+    return builder
 
 
 def _identifier(name: x509.Name) -> bytes:
