@@ -5,12 +5,14 @@ import subprocess
 from itertools import count
 
 import pytest
+import requests
 
 from apis.meta.encoding.codec import decode_json, encode_yaml
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.environment import quotaapi
 from tests.helpers.kubernetes.people import refusal, wait_allowed
 from tests.helpers.objects.builders import a_core, a_quota, a_shoot
+from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -170,6 +172,18 @@ def test_an_object_count_quota_of_the_cluster_counts_shoots(cluster, namespace) 
         return used.get("count/shoots.garden.sapcloud.io") == "1"
 
     cluster.wait(counted)
+
+
+def test_an_anonymous_user_gets_what_a_role_allows_through_kube_apiserver(cluster, namespace) -> None:
+    cluster.kubectl("create", "rolebinding", "anyone", "-n", namespace, "--clusterrole=view", "--user=system:anonymous")
+    url = f"{cluster.url}{GROUP_PATH}/namespaces/{namespace}/quotas/quota"
+
+    def status_of(method: str) -> int:
+        return requests.request(method, url, verify=str(cluster.kube.path), timeout=60).status_code
+
+    cluster.wait(lambda: status_of("GET") == 200)
+
+    assert status_of("DELETE") == 403
 
 
 def test_a_service_account_can_use_its_token_directly_at_quotaapi(cluster, server, namespace) -> None:

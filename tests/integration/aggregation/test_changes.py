@@ -9,6 +9,7 @@ import aiohttp
 import pytest
 
 from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.network.openssl import openssl
 from tests.helpers.network.pki import Authority
 from tests.helpers.server.aggregated import Authorities, BehindCluster, kubeconfig
 from tests.helpers.waiting import until
@@ -146,6 +147,29 @@ async def test_a_new_requestheader_ca_counts_and_the_old_one_does_not(server, cl
     await until(lambda: accepted(server, successor.client("front-proxy-client"), headers=claim))
 
     assert (first, await accepted(server, old, claim)) == (True, False)
+
+
+async def test_of_two_cas_with_the_same_name_only_the_front_proxys_works(server, cluster, tmp_path) -> None:
+    users, proxies = (Authority(tmp_path / folder, "kubernetes", identifiers=False) for folder in ("users", "proxies"))
+    claim = {"X-Remote-User": "alice"}
+
+    cluster.set_config(client_ca_file=users.pem, requestheader_client_ca_file=proxies.pem)
+
+    await until(lambda: accepted(server, proxies.client("front-proxy-client"), claim))
+    assert not await accepted(server, users.client("front-proxy-client"), claim)
+
+
+async def test_a_ca_may_have_the_serial_number_0(server, cluster, tmp_path) -> None:
+    """cryptography warns that a later release will refuse such a certificate."""
+    users, proxies = (Authority(tmp_path, name) for name in ("old-users-ca", "old-proxies-ca"))
+    for authority in (users, proxies):
+        authority.zero_serial_number()
+        assert openssl("x509", "-in", authority.path, "-noout", "-serial") == "serial=00\n"
+
+    cluster.set_config(client_ca_file=users.pem, requestheader_client_ca_file=proxies.pem)
+
+    await until(lambda: accepted(server, proxies.client("front-proxy-client"), {"X-Remote-User": "alice"}))
+    assert await accepted(server, users.client("bob"))
 
 
 async def test_an_open_connection_loses_what_its_authority_loses(server, cluster, authorities, tmp_path) -> None:
