@@ -223,6 +223,25 @@ async def test_the_password_of_a_proxy_that_refuses_is_not_printed(api, capsys) 
 
 
 @pytest.mark.parametrize("run", [kubectl_quota.main, registration])
+@pytest.mark.parametrize("password", ["hunter2", "hunter2@hunter2", "hunter2 hunter2", "hunter2 hunter2/hunter2"])
+async def test_the_password_of_a_proxy_that_does_not_speak_http_is_not_printed(api, capsys, run, password) -> None:
+    async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"SSH-2.0-OpenSSH_9.2\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(greet, "127.0.0.1", 0) as proxy:
+        address = f"127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
+        config = api.kubeconfig({}, {"proxy-url": f"http://user:{password}@{address}"})
+
+        assert await asyncio.to_thread(run, [config]) == 1
+
+    [line] = capsys.readouterr().err.splitlines()
+    assert address in line
+    assert "hunter2" not in line
+
+
+@pytest.mark.parametrize("run", [kubectl_quota.main, registration])
 @pytest.mark.parametrize(
     ("user", "flags", "facts"),
     [
