@@ -3,6 +3,7 @@
 import re
 import sys
 from base64 import b64decode
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from quotaapi.cli.join.member import LABEL
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.environment import Environment
 from tests.helpers.kubernetes.fleet import Fleet
+from tests.helpers.kubernetes.gateway import Gateway, behind_proxy
 from tests.helpers.kubernetes.people import wait_allowed
 from tests.helpers.network.pki import Authority
 from tests.helpers.objects.builders import a_core, a_meter, a_metered_claim, a_metered_cluster
@@ -102,6 +104,28 @@ def test_a_member_gets_all_the_authorities_that_the_administrator_trusts(fleet: 
     (entry,) = yaml.safe_load(joined.stdout)["clusters"]
     trusted = b64decode(entry["cluster"]["certificate-authority-data"]).decode()
     assert all(pem in trusted for pem in authorities)
+
+
+def test_joining_warns_that_the_member_will_not_use_the_proxy(fleet: Fleet, tmp_path: Path) -> None:
+    fleet.remove_later("proxied")
+    with behind_proxy(fleet.hub, tmp_path) as config:
+        joined = fleet.run_join("proxied", f"--kubeconfig={config}")
+        with_url = fleet.run_join("proxied", f"--kubeconfig={config}", "--hub-url=https://hub.example.com/path")
+
+    assert (joined.returncode, with_url.returncode) == (0, 0)
+    assert mentions(joined.stderr, "Warning", "proxy-url", "--hub-url")
+    assert "proxy-url" not in joined.stdout
+    assert not mentions(with_url.stderr, "Warning")
+
+
+def test_joining_warns_of_a_gateway_without_trying_the_token(fleet: Fleet, tmp_path: Path) -> None:
+    fleet.remove_later("gated")
+    with closing(Gateway(fleet.hub, tmp_path)) as gateway:
+        joined = fleet.run_join("gated", f"--kubeconfig={gateway.config}")
+
+    assert (joined.returncode, gateway.other_tokens) == (0, 0)
+    assert mentions(joined.stderr, "Warning", "gateway", "--hub-url")
+    assert not mentions(fleet.run_join("gated").stderr, "gateway")
 
 
 def test_a_dry_run_prints_the_objects_for_git_and_joining_keeps_their_settings(fleet: Fleet) -> None:
