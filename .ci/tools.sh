@@ -3,6 +3,7 @@
 # It sets $kube to the folder with Kubernetes' programs, and $newest_python to an interpreter.
 # Set $with_node to false beforehand to leave out the image's etcd.
 export CI=true
+export PIP_USER=0
 # Debian's own Python: the oldest that the README promises, and a quarter faster than a plain build from source.
 export PYTHON=/usr/bin/python3
 

@@ -123,7 +123,7 @@ def test_the_wheel_has_every_file_and_provides_the_plugin(release: Path, tmp_pat
     with ZipFile(wheel) as archive:
         assert sources <= set(archive.namelist())
 
-    install = ("-m", "pip", "install", "--no-deps", "--no-index", f"--target={tmp_path}", str(wheel))
+    install = ("-m", "pip", "install", "--no-user", "--no-deps", "--no-index", f"--target={tmp_path}", str(wheel))
     assert run(sys.executable, *install).returncode == 0
     plugin = run("env", f"PYTHONPATH={tmp_path}", str(tmp_path / "bin/kubectl-quota"), "--version")
     assert __version__ in plugin.stdout
