@@ -1,6 +1,6 @@
 """Computes how far a Shoot's expiration can be extended, following the rules in `admission.shoots.lifetimes`."""
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, date, datetime
@@ -15,6 +15,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.model.headroom import bindings_of
+from quotaapi.console.model.limits import is_requestable
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,15 +27,17 @@ class Bound:
     * It has a maximum cluster lifetime. `days` is then that lifetime.
     * It has `whenSpent: Expire`, and its budget is spent. `days` is then 0.
 
-    A user can extend a Shoot beyond this time if they have permission to update the quota.
+    A user can extend a Shoot beyond this time if they have permission to update the quota. `requestable` is
+    false if a QuotaRequest can't raise the quota, or if its scope is unknown.
     """
 
     quota: QuotaRef
     latest: datetime
     days: int = 0
+    requestable: bool = True
 
 
-def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
+def bounds_of(shoot: Object, applied: Sequence[RawAppliedQuota]) -> list[Bound]:
     """Returns the upper bounds on a Shoot's expiration time, earliest first.
 
     `applied` contains the AppliedQuotas of the Shoot's namespace.
@@ -44,13 +47,18 @@ def bounds_of(shoot: Object, applied: Iterable[RawAppliedQuota]) -> list[Bound]:
     with suppress(ValueError):
         began = min(began, parse_rfc3339(annotations.get(CREATION_TIME, "")))
     binding = text_at(shoot, "spec", "cloud", "secretBindingRef", "name")
-    budgets = [Bound(quota, deadline) for quota, deadline in deadlines_of(annotations).items()]
+    requestable = {quota_of(applied_quota) for applied_quota in applied if is_requestable(applied_quota)}
+    budgets = [
+        Bound(quota, deadline, requestable=quota in requestable)
+        for quota, deadline in deadlines_of(annotations).items()
+    ]
     lifetimes = [
-        Bound(quota_of(applied_quota), end_of_life(began, days).astimezone(UTC), days)
+        Bound(quota_of(applied_quota), end_of_life(began, days).astimezone(UTC), days, is_requestable(applied_quota))
         for applied_quota in applied
         if binding in bindings_of(applied_quota) and (days := applied_quota["status"].get("clusterLifetimeDays"))
     ]
-    return sorted([*budgets, *lifetimes], key=lambda bound: bound.latest)
+    # In a tie, a request wouldn't help, so the quota that it can't raise comes first.
+    return sorted([*budgets, *lifetimes], key=lambda bound: (bound.latest, bound.requestable))
 
 
 def extension_start(shoot: Object, now: datetime) -> datetime | None:

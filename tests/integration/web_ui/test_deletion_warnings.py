@@ -230,6 +230,24 @@ def test_extend_says_that_a_grant_moves_the_date(site, project: str, capsys) -> 
     assert mentions(capsys.readouterr().err, "grant", "automatically")
 
 
+@pytest.mark.parametrize("flags", [(), ("--days", "30")])
+@pytest.mark.parametrize(("days", "is_requestable"), [(7, False), (14, False), (30, True)])
+def test_extend_recommends_no_request_for_the_total_of_an_account(
+    site, project: str, capsys, flags: tuple[str, ...], days: int, is_requestable: bool
+) -> None:
+    site.have(
+        a_quota(name="whole", namespace=project, scope="secret", days=days),
+        a_binding(name="both", namespace=project, quotas=["trial", "whole"], quota_namespace=project),
+        a_shoot("limited", namespace=project, binding="both"),
+    )
+
+    assert site.plugin(site.user(f"edit@{project}"), "extend", "limited", *flags, home=project) == 1
+
+    error = capsys.readouterr().err
+    assert mentions(error, f"{project}/{'trial' if is_requestable else 'whole'}", "owner")
+    assert mentions(error, "kubectl quota request") is is_requestable
+
+
 def choose_date(site: Installation, project: str, *, day: int) -> str:
     """Makes the Shoot expire `day` days after its creation, and returns that time."""
     path = f"namespaces/{project}/shoots/shoot"

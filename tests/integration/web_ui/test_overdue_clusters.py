@@ -95,6 +95,14 @@ def test_a_member_is_not_offered_an_extension_that_has_passed(site: Installation
     assert site.plugin(member, "extend", "garden-dev/early", now=BACK) == 1
 
 
+def test_the_plugin_recommends_no_request_for_the_budget_of_an_account(site: Installation, capsys) -> None:
+    assert site.plugin(site.user("edit@deadline"), "extend", "deadline/shoot", now=BACK) == 1
+
+    error = capsys.readouterr().err
+    assert mentions(error, "budget", "garden-trial/deadline", "owner")
+    assert not mentions(error, "kubectl quota request")
+
+
 def test_the_plugin_does_not_say_that_an_overdue_cluster_expires_later(site: Installation, capsys) -> None:
     day = (BACK - timedelta(days=2)).date().isoformat()
 
