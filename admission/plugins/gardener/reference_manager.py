@@ -74,10 +74,10 @@ class ReferenceManager:
         quotas = [quota for quota in quotas_of(binding) if quota not in known]
         # Permission comes first: users who may not read a secret must not learn whether it exists.
         if new_secret and not await self._may_get(attributes, "", "secrets", secret):
-            raise _unreadable(attributes, "secret")
+            raise _unreadable(attributes, "secret", secret)
         for quota in quotas:
             if not await self._may_get(attributes, GROUP, "quotas", quota):
-                raise _unreadable(attributes, "quota")
+                raise _unreadable(attributes, "quota", quota)
         becomes_strict = allows_missing(old) and not allows_missing(binding)
         if not (new_secret or becomes_strict):
             return
@@ -146,7 +146,8 @@ def _claim_grows(attributes: Attributes, claim: Object) -> bool:
     return max(added.values(), default=0) > 0
 
 
-def _unreadable(attributes: Attributes, what: str) -> StatusError:
+def _unreadable(attributes: Attributes, what: str, target: tuple[str, str]) -> StatusError:
     kind = attributes.resource.kind
-    why = f"{kind} cannot reference a {what} you are not allowed to read"
+    name = "/".join(target)
+    why = f"{kind} cannot reference a {what} you are not allowed to read: you need the get verb on the {what} {name}"
     return attributes.forbidden(why)

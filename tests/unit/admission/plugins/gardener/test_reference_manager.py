@@ -33,7 +33,7 @@ def referring(lookups: FakeLookups) -> ReferenceManager:
 @pytest.mark.parametrize("kind", ["SecretBinding", "CrossSecretBinding", "PrivateSecretBinding"])
 async def test_a_secret_that_its_author_may_not_read_is_not_bound(lookups: FakeLookups, kind: str) -> None:
     lookups.unreadable = {("secrets", NAMESPACE, "core")}
-    with raises_status(403, "secret", "read"):
+    with raises_status(403, "cannot reference a secret you are not allowed to read", "get", f"{NAMESPACE}/core"):
         await referring(lookups).validate(creating(a_binding(kind)))
     assert not any(question.startswith("exists") for question in lookups.asked)
 
@@ -41,7 +41,7 @@ async def test_a_secret_that_its_author_may_not_read_is_not_bound(lookups: FakeL
 async def test_a_quota_that_its_author_may_not_read_is_not_bound(lookups: FakeLookups) -> None:
     lookups.unreadable = {("quotas", "garden-trial", "b")}
     binding = a_binding(quotas=["garden-trial/a", "garden-trial/b"])
-    with raises_status(403, "quota", "read"):
+    with raises_status(403, "cannot reference a quota you are not allowed to read", "get", "garden-trial/b"):
         await referring(lookups).validate(creating(binding))
 
 
