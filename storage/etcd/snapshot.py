@@ -124,7 +124,9 @@ def _tool(snapshot: Path, environment: Mapping[str, str]) -> str:
         tool = folder / name
         if os.access(tool, os.X_OK) and _run([str(tool), "version"], environment).returncode == 0:
             return str(tool)
-    raise SnapshotError(f"there is neither etcdutl nor etcdctl next to etcd in {folder}")
+    raise SnapshotError(
+        f"there is neither etcdutl nor etcdctl next to etcd in {folder} (on Debian, install etcd-client)"
+    )
 
 
 def _run(
