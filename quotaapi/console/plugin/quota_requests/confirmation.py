@@ -35,7 +35,7 @@ async def confirm(
         fields += [("" if other.enough else "Warning", other.text) for other in effect.other_limits]
     fields += [("Warning", warning) for warning in warnings]
     View(Console(stderr=True)).fields([*fields, ("Note", quotas.caveat)])
-    if ask and not agrees("Grant this?"):
+    if ask and not agrees("Approve this?"):
         raise ConsoleError("Nothing was granted. Answer y, or use --yes in a script.")
 
 
