@@ -57,8 +57,7 @@ def bounds_of(shoot: Object, applied: Sequence[RawAppliedQuota]) -> list[Bound]:
         for applied_quota in applied
         if binding in bindings_of(applied_quota) and (days := applied_quota["status"].get("clusterLifetimeDays"))
     ]
-    # In a tie, a request wouldn't help, so the quota that it can't raise comes first.
-    return sorted([*budgets, *lifetimes], key=lambda bound: (bound.latest, bound.requestable))
+    return sorted([*budgets, *lifetimes], key=lambda bound: bound.latest)
 
 
 def extension_start(shoot: Object, now: datetime) -> datetime | None:

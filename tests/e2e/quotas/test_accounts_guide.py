@@ -28,18 +28,24 @@ def block(name: str) -> str:
 
 
 @pytest.fixture
-def _prepared(cluster: RealCluster) -> Iterator[None]:
-    cluster.shell(block("preparation"))
+def _cleaned_up(cluster: RealCluster) -> Iterator[None]:
     yield
-    cluster.kubectl("delete", "namespace", *own("garden-trial garden-blue garden-green").split(), "--wait=false")
+    cluster.kubectl(
+        "delete",
+        "namespace",
+        *own("garden-trial garden-blue garden-green").split(),
+        "--wait=false",
+        "--ignore-not-found",
+    )
     cluster.kubectl("delete", "clusterrolebinding/sponsors", own("cloudprofile/sky"), "--ignore-not-found")
 
 
-@pytest.mark.usefixtures("_prepared")
+@pytest.mark.usefixtures("_cleaned_up")
 def test_only_the_project_with_the_exception_gets_a_gpu(cluster: RealCluster) -> None:
     def apply(who: Path, text: str, *, check: bool = True) -> CompletedProcess[bytes]:
         return cluster.kubectl("apply", "-f", "-", config=who, stdin=text.encode(), check=check)
 
+    cluster.shell(block("preparation"))
     sponsor = person(cluster, "guide-sponsor", "sponsors")
     blue = person(cluster, "guide-blue", "blue")
     green = person(cluster, "guide-green", "green")

@@ -59,11 +59,6 @@ async def accepted(server: BehindCluster, pair, headers=()) -> bool:
     return status == 200
 
 
-@pytest.fixture(autouse=True)
-def _anonymous_may_nothing(cluster: Cluster) -> None:
-    cluster.may = lambda spec: "system:authenticated" in spec["groups"]
-
-
 @pytest.mark.slow
 async def test_a_new_serving_certificate_is_served_and_open_connections_stay(server, authorities) -> None:
     user = authorities.users.client("alice")
