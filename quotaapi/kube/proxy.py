@@ -14,7 +14,7 @@ def proxy_for(server: str, proxy_url: str, environ: Mapping[str, str]) -> str | 
     """Returns the URL of the proxy to use for a server, or None to connect directly.
 
     `proxy_url` comes from the kubeconfig, and takes precedence over all environment variables, including
-    NO_PROXY. Raises ClusterAccessError if the proxy's scheme isn't supported.
+    NO_PROXY. Raises ClusterAccessError if the proxy's URL is invalid, or its scheme isn't supported.
     """
     url = urlsplit(server)
     source = "proxy-url"
@@ -29,12 +29,24 @@ def proxy_for(server: str, proxy_url: str, environ: Mapping[str, str]) -> str | 
     if not proxy:
         return None
     proxy = proxy if "://" in proxy else f"http://{proxy}"
+    if not _is_valid(proxy):
+        # Don't quote the URL, because we can't tell which part of it is the password.
+        raise ClusterAccessError(f"{source} is not a valid URL: percent-encode any special characters in its password")
     if (scheme := urlsplit(proxy).scheme) not in ("http", "https"):
         raise ClusterAccessError(
             f"{source} names a {scheme} proxy, but only http and https are supported: "
             "run `kubectl proxy`, and use --kubeconfig=/dev/null --server=http://127.0.0.1:8001"
         )
     return proxy
+
+
+def _is_valid(proxy: str) -> bool:
+    """Returns whether a URL can be parsed without taking a part of its password for the host."""
+    try:
+        url = urlsplit(proxy)
+    except ValueError:
+        return False
+    return "@" not in url.path + url.query + url.fragment
 
 
 def _variable(environ: Mapping[str, str], name: str) -> str:

@@ -223,7 +223,7 @@ async def test_the_password_of_a_proxy_that_refuses_is_not_printed(api, capsys) 
 
 
 @pytest.mark.parametrize("run", [kubectl_quota.main, registration])
-@pytest.mark.parametrize("password", ["hunter2", "hunter2@hunter2", "hunter2 hunter2", "hunter2 hunter2/hunter2"])
+@pytest.mark.parametrize("password", ["hunter2", "hunter2@hunter2", "hunter2 hunter2"])
 async def test_the_password_of_a_proxy_that_does_not_speak_http_is_not_printed(api, capsys, run, password) -> None:
     async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
@@ -238,6 +238,17 @@ async def test_the_password_of_a_proxy_that_does_not_speak_http_is_not_printed(a
 
     [line] = capsys.readouterr().err.splitlines()
     assert address in line
+    assert "hunter2" not in line
+
+
+@pytest.mark.parametrize("password", ["a hunter2/b", "a@hunter2/b", "12#hunter2", "hunter2\N{FULLWIDTH SOLIDUS}"])
+async def test_the_password_in_an_invalid_proxy_url_is_not_printed(api, capsys, password) -> None:
+    config = api.kubeconfig({}, {"proxy-url": f"http://user:{password}@127.0.0.1:1"})
+
+    assert await asyncio.to_thread(registration, [config]) == 1
+
+    [line] = capsys.readouterr().err.splitlines()
+    assert mentions(line, "proxy-url", "percent-encode")
     assert "hunter2" not in line
 
 
