@@ -49,14 +49,14 @@ def gateway(cluster: RealCluster, tmp_path: Path) -> Iterator[Gateway]:
         yield started
 
 
-def register(site: Site, kubeconfig: Path) -> int:
-    return command.run("register", [*site.register[1:], f"--kubeconfig={kubeconfig}"])
+def register(site: Site, kubeconfig: Path, *flags: str) -> int:
+    return command.run("register", [*site.register[1:], f"--kubeconfig={kubeconfig}", *flags])
 
 
-def register_without_retries(site: Site, kubeconfig: Path) -> int:
+def register_without_retries(site: Site, kubeconfig: Path, *flags: str) -> int:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(server_files, "_ACCESS_SECONDS", 0)
-        return register(site, kubeconfig)
+        return register(site, kubeconfig, *flags)
 
 
 def is_token_accepted(site: Site) -> bool:
@@ -81,8 +81,10 @@ def test_a_first_registration_fails_early_if_a_gateway_refuses_the_token(site, g
 
 def test_a_renewal_through_such_a_gateway_fails_and_the_server_keeps_working(site, gateway) -> None:
     def registration() -> list[object]:
-        objects = site.cluster.get(API_SERVICE, "service/quotaapi", "secret/quotaapi-serving", "-n", "quotaapi")
-        return [*(obj.get("spec") or obj["data"] for obj in objects["items"]), *map(Path.read_text, site.files)]
+        names = (API_SERVICE, "service/quotaapi", "secret/quotaapi-serving", "clusterrolebinding/quotaapi")
+        objects = site.cluster.get(*names, "-n", "quotaapi")["items"]
+        contents = [obj.get(field) for obj in objects for field in ("spec", "data", "subjects")]
+        return [*contents, *map(Path.read_text, site.files)]
 
     gateway.statuses = repeat(401)
     assert register(site, site.cluster.admin) == 0
@@ -90,10 +92,11 @@ def test_a_renewal_through_such_a_gateway_fails_and_the_server_keeps_working(sit
         site.wait_until_working()
         before = registration()
 
-        code = register_without_retries(site, gateway.config)
+        for namespace in ("quotaapi", "other"):
+            code = register_without_retries(site, gateway.config, f"--namespace={namespace}")
 
-        assert (code, registration()) == (1, before)
-        assert site.read_as_new_user().stderr == b""
+            assert (code, registration()) == (1, before)
+            assert site.read_as_new_user().stderr == b""
 
 
 @pytest.mark.parametrize("first_statuses", [(), (401, 403, 502)], ids=["at once", "after a few seconds"])
