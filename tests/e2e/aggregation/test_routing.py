@@ -16,6 +16,7 @@ from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster, is_namespace_gone
 from tests.helpers.kubernetes.environment import quotaapi, wait_until_served
+from tests.helpers.kubernetes.register_guide import apply_examples
 from tests.helpers.network.egress_proxy import EgressProxy
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.server.process import GROUP_PATH, ROOT
@@ -118,7 +119,7 @@ def test_the_guide_works_with_an_ip_address_if_kube_apiserver_routes_to_endpoint
     with site.serving():
         wait_until_served(cluster)
         cluster.shell(example(GUIDE, "check"))
-        applied = cluster.shell(f"cd {ROOT}; ! {example(GUIDE, 'examples')}")
+        applied = apply_examples(cluster)
         assert "garden.sapcloud.io/longer-life created" in applied
 
         assert "Service quotaapi/quotaapi unchanged" in site.move_to(ADDRESS)

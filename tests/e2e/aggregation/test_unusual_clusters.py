@@ -10,7 +10,7 @@ from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.environment import quotaapi
-from tests.helpers.kubernetes.register_guide import GUIDE, Site, errors_in
+from tests.helpers.kubernetes.register_guide import GUIDE, Site, apply_examples, errors_in
 from tests.helpers.network.pki import Authority
 from tests.helpers.server.process import GROUP_PATH
 
@@ -53,7 +53,7 @@ def test_a_cluster_that_allows_everything_gets_the_examples_and_lets_no_stranger
             cluster.shell(example(GUIDE, "check"))
             cluster.wait(lambda: b"shoots" in cluster.kubectl("api-resources", check=False).stdout)
             cluster.wait(lambda: cluster.kubectl("explain", "shoots", check=False).returncode == 0)
-            errors = errors_in(site.apply_examples())
+            errors = errors_in(apply_examples(cluster))
 
             statuses = statuses_without_credentials(site)
 

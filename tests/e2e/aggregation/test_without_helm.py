@@ -22,7 +22,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster, try_create
 from tests.helpers.kubernetes.environment import quotaapi, wait_until_served
 from tests.helpers.kubernetes.people import refusal, user_with_role
-from tests.helpers.kubernetes.register_guide import GUIDE, Site, errors_in
+from tests.helpers.kubernetes.register_guide import GUIDE, Site, apply_examples, errors_in
 from tests.helpers.kubernetes.sessions import follow
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_binding, a_core, a_pod, a_quota
@@ -62,7 +62,7 @@ def _without_examples_afterwards(site: Site) -> Iterator[None]:
 def test_the_tutorial_can_follow_the_guide_and_cleans_up_after_both(site: Site) -> None:
     cluster = site.cluster
     cluster.shell(example(GUIDE, "check"))
-    applied = site.apply_examples()
+    applied = apply_examples(cluster)
     assert "garden.sapcloud.io/longer-life created" in applied
 
     for session in ("first-session", "limit-range", "plugin-session", "clean-up"):
@@ -76,7 +76,7 @@ def test_the_tutorial_can_follow_the_guide_and_cleans_up_after_both(site: Site) 
 @pytest.mark.usefixtures("_without_examples_afterwards")
 def test_the_examples_apply_and_a_member_has_a_second_shoot_refused(site: Site) -> None:
     cluster = site.cluster
-    applied = site.apply_examples()
+    applied = apply_examples(cluster)
 
     (error,) = errors_in(applied)
     assert mentions(error, "exceeded quota: trial-project")

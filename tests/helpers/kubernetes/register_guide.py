@@ -38,11 +38,6 @@ class Site:
             finally:
                 server.terminate()
 
-    def apply_examples(self) -> str:
-        """Applies the examples, and returns the output and the errors. The last command is meant to fail."""
-        self.cluster.kubectl("delete", "secret", "trial-account", "-n", "garden-trial", "--ignore-not-found")
-        return self.cluster.shell(f"cd {ROOT}; exec 2>&1; set +e\n{example(GUIDE, 'examples')}test $? = 1")
-
     def read_as_new_user(self) -> subprocess.CompletedProcess[bytes]:
         """Sends a request for which the server has no cached decision."""
         return self.cluster.kubectl("get", "--raw", f"{GROUP_PATH}/cloudprofiles", f"--as={uuid4()}", check=False)
@@ -55,6 +50,12 @@ class Site:
 
     def doctor(self) -> subprocess.CompletedProcess[str]:
         return python.run("-m", "quotaapi", "doctor", f"--kubeconfig={self.cluster.admin}")
+
+
+def apply_examples(cluster: RealCluster) -> str:
+    """Applies the examples, and returns the output and the errors. The last command is meant to fail."""
+    cluster.kubectl("delete", "secret", "trial-account", "-n", "garden-trial", "--ignore-not-found")
+    return cluster.shell(f"cd {ROOT}; exec 2>&1; set +e\n{example(GUIDE, 'examples')}test $? = 1")
 
 
 def errors_in(output: str) -> list[str]:
