@@ -101,7 +101,8 @@ def test_a_renewal_through_such_a_gateway_fails_and_the_server_keeps_working(sit
 
 @pytest.mark.parametrize("first_statuses", [(), (401, 403, 502)], ids=["at once", "after a few seconds"])
 def test_a_gateway_may_pass_tokens_on(site, gateway, monkeypatch, first_statuses) -> None:
-    monkeypatch.setattr(server_files, "_ACCESS_SECONDS", 10 * server_files._ACCESS_SECONDS)  # The machine may stall.
+    assert server_files._ACCESS_SECONDS >= 10
+    monkeypatch.setattr(server_files, "_ACCESS_SECONDS", 150)  # The machine may stall.
     gateway.statuses = iter(first_statuses)
 
     assert register(site, gateway.config) == 0
