@@ -1,4 +1,4 @@
-"""The files in $KUBECONFIG are merged as by kubectl."""
+"""The files in $KUBECONFIG are merged as by kubectl, and errors are described for users."""
 
 import os
 import time
@@ -8,6 +8,7 @@ import pytest
 
 from apis.meta.encoding import codec
 from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.client_config import describe
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Overrides, default_kubeconfig
 
@@ -51,3 +52,9 @@ async def test_the_context_is_that_of_kubectl(monkeypatch, names, context, expec
 async def test_without_any_content_the_error_names_the_files(names, fault) -> None:
     with pytest.raises(ClusterAccessError, match=f"^{names}: .*{fault}"):
         await KubeClient.connect(names, time.monotonic)
+
+
+def test_describing_an_error_only_removes_the_credentials_of_a_url() -> None:
+    error = ValueError("https://user:hunter2@idp.example.com/token: no account for alice@example.com")
+
+    assert describe(error) == "ValueError: https://idp.example.com/token: no account for alice@example.com"
