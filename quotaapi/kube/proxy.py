@@ -31,7 +31,10 @@ def proxy_for(server: str, proxy_url: str, environ: Mapping[str, str]) -> str | 
     proxy = proxy if "://" in proxy else f"http://{proxy}"
     if not _is_valid(proxy):
         # Don't quote the URL, because we can't tell which part of it is the password.
-        raise ClusterAccessError(f"{source} is not a valid URL: percent-encode any special characters in its password")
+        raise ClusterAccessError(
+            f"{source} is not a valid URL: write it as http://[USER:PASSWORD@]HOST:PORT, "
+            "and percent-encode any special characters in the password"
+        )
     if (scheme := urlsplit(proxy).scheme) not in ("http", "https"):
         raise ClusterAccessError(
             f"{source} names a {scheme} proxy, but only http and https are supported: "
@@ -41,9 +44,10 @@ def proxy_for(server: str, proxy_url: str, environ: Mapping[str, str]) -> str | 
 
 
 def _is_valid(proxy: str) -> bool:
-    """Returns whether a URL can be parsed without taking a part of its password for the host."""
+    """Returns whether a URL can be parsed without taking a part of its password for the host or the port."""
     try:
         url = urlsplit(proxy)
+        _ = url.port  # The port is only parsed when it is read.
     except ValueError:
         return False
     return "@" not in url.path + url.query + url.fragment

@@ -6,6 +6,7 @@ import os
 import ssl
 import subprocess
 import sys
+from base64 import b64encode
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -241,9 +242,35 @@ async def test_the_password_of_a_proxy_that_does_not_speak_http_is_not_printed(a
     assert "hunter2" not in line
 
 
-@pytest.mark.parametrize("password", ["a hunter2/b", "a@hunter2/b", "12#hunter2", "hunter2\N{FULLWIDTH SOLIDUS}"])
-async def test_the_password_in_an_invalid_proxy_url_is_not_printed(api, capsys, password) -> None:
-    config = api.kubeconfig({}, {"proxy-url": f"http://user:{password}@127.0.0.1:1"})
+async def test_the_password_is_not_printed_if_a_proxy_quotes_the_request(api, capsys) -> None:
+    async def quote(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        request = await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"bad request: " + request.replace(b"\r\n", b" ") + b"\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(quote, "127.0.0.1", 0) as proxy:
+        port = proxy.sockets[0].getsockname()[1]
+        config = api.kubeconfig({}, {"proxy-url": f"http://user:hunter2@127.0.0.1:{port}"})
+
+        assert await asyncio.to_thread(registration, [config]) == 1
+
+    [line] = capsys.readouterr().err.splitlines()
+    assert "bad request" in line
+    assert b64encode(b"user:hunter2").decode() not in line
+
+
+@pytest.mark.parametrize(
+    "proxy",
+    [
+        "user:a hunter2/b@127.0.0.1:1",
+        "user:a@hunter2/b@127.0.0.1:1",
+        "user:12#hunter2@127.0.0.1:1",
+        "user:hunter2\N{FULLWIDTH SOLIDUS}@127.0.0.1:1",
+        "127.0.0.1:1:user:hunter2",
+    ],
+)
+async def test_the_password_in_an_invalid_proxy_url_is_not_printed(api, capsys, proxy) -> None:
+    config = api.kubeconfig({}, {"proxy-url": f"http://{proxy}"})
 
     assert await asyncio.to_thread(registration, [config]) == 1
 
