@@ -226,12 +226,12 @@ async def test_the_password_of_a_proxy_that_refuses_is_not_printed(api, capsys) 
 @pytest.mark.parametrize("run", [kubectl_quota.main, registration])
 @pytest.mark.parametrize("password", ["hunter2", "hunter2@hunter2", "hunter2 hunter2"])
 async def test_the_password_of_a_proxy_that_does_not_speak_http_is_not_printed(api, capsys, run, password) -> None:
-    async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.readuntil(b"\r\n\r\n")
-        writer.write(b"SSH-2.0-OpenSSH_9.2\r\n\r\n")
+    async def quote_request(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        request = await reader.readuntil(b"\r\n\r\n")
+        writer.write(b"bad request: " + request.replace(b"\r\n", b" ") + b"\r\n\r\n")
         writer.close()
 
-    async with await asyncio.start_server(greet, "127.0.0.1", 0) as proxy:
+    async with await asyncio.start_server(quote_request, "127.0.0.1", 0) as proxy:
         address = f"127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
         config = api.kubeconfig({}, {"proxy-url": f"http://user:{password}@{address}"})
 
@@ -240,23 +240,7 @@ async def test_the_password_of_a_proxy_that_does_not_speak_http_is_not_printed(a
     [line] = capsys.readouterr().err.splitlines()
     assert address in line
     assert "hunter2" not in line
-
-
-async def test_the_password_is_not_printed_if_a_proxy_quotes_the_request(api, capsys) -> None:
-    async def quote(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        request = await reader.readuntil(b"\r\n\r\n")
-        writer.write(b"bad request: " + request.replace(b"\r\n", b" ") + b"\r\n\r\n")
-        writer.close()
-
-    async with await asyncio.start_server(quote, "127.0.0.1", 0) as proxy:
-        port = proxy.sockets[0].getsockname()[1]
-        config = api.kubeconfig({}, {"proxy-url": f"http://user:hunter2@127.0.0.1:{port}"})
-
-        assert await asyncio.to_thread(registration, [config]) == 1
-
-    [line] = capsys.readouterr().err.splitlines()
-    assert "bad request" in line
-    assert b64encode(b"user:hunter2").decode() not in line
+    assert b64encode(f"user:{password}".encode()).decode() not in line
 
 
 @pytest.mark.parametrize(
