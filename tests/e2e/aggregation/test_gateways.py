@@ -101,8 +101,9 @@ def test_a_renewal_through_such_a_gateway_fails_and_the_server_keeps_working(sit
 
 @pytest.mark.parametrize("first_statuses", [(), (401, 403, 502)], ids=["at once", "after a few seconds"])
 def test_a_gateway_may_pass_tokens_on(site, gateway, monkeypatch, first_statuses) -> None:
+    # The real timeout has to outlast a few seconds of errors. This test uses a longer one, in case the machine stalls.
     assert server_files._ACCESS_SECONDS >= 10
-    monkeypatch.setattr(server_files, "_ACCESS_SECONDS", 150)  # The machine may stall.
+    monkeypatch.setattr(server_files, "_ACCESS_SECONDS", 150)
     gateway.statuses = iter(first_statuses)
 
     assert register(site, gateway.config) == 0
