@@ -2,6 +2,7 @@
 
 import pytest
 
+from quotaapi.cli.register.chart import OWNER
 from tests.helpers.facts import mentions
 from tests.helpers.server.chart import Object, helm, rendered
 
@@ -26,6 +27,11 @@ def test_a_member_runs_only_the_meter_with_all_its_features() -> None:
     assert [group["name"] for group in objects["PrometheusRule", "quotaapi"]["spec"]["groups"]] == ["quotaapi-meter"]
     egress = objects["NetworkPolicy", "quotaapi-meter"]["spec"]["egress"]
     assert 7443 in [port["port"] for rule in egress for port in rule["ports"]]
+
+
+def test_a_member_lacks_the_role_that_makes_register_refuse() -> None:
+    assert ("ClusterRole", OWNER) in rendered({})
+    assert ("ClusterRole", OWNER) not in rendered(MEMBER)
 
 
 def test_a_new_credential_replaces_the_pods() -> None:

@@ -8,6 +8,7 @@ from subprocess import CompletedProcess
 import pytest
 
 from hack.generate_chart import CHART
+from quotaapi.cli.register.chart import OWNER
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.facts import mentions
@@ -76,7 +77,8 @@ def environment(kube_bin: Path, tmp_path_factory: pytest.TempPathFactory) -> Ite
     with running_etcd(directory / "etcd") as etcd, RealCluster(kube_bin, directory / "cluster", etcd.endpoint) as hub:
         harden(hub)
         install_and_narrow(hub, partial(install_hub, hub), PROFILES)
-        hub.kubectl("delete", "service", "quotaapi", "--namespace=quotaapi")
+        # `register` refuses to run while the chart's role exists.
+        hub.kubectl("delete", "service/quotaapi", f"clusterrole/{OWNER}", "--namespace=quotaapi")
         with served(hub, directory, etcd.endpoint) as started:
             yield started
 
