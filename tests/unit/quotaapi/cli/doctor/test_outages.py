@@ -139,6 +139,17 @@ def test_a_failure_is_one_error_with_its_remedy(change: Object, facts: list[str]
     assert "helm" not in advice_without_helm(change).lower()
 
 
+def test_register_is_only_recommended_for_missing_servers_without_the_chart() -> None:
+    workloads = {name: found for name, found in SOUND.workloads.items() if name != SERVERS}
+    change = NO_API | {"workloads": workloads}
+
+    (finding,) = problems(change)
+
+    assert mentions(finding.remedy, "helm upgrade")
+    assert not mentions(finding.remedy, "quotaapi register")
+    assert mentions(advice_without_helm(change), "HTTP 401", "quotaapi register")
+
+
 @pytest.mark.parametrize(
     "member",
     [with_pods(pod(ETCD, 2, {})), {"pods": SOUND.pods[:-1], "terminating_pods": [pod(ETCD, 2, {})]}],
