@@ -2,8 +2,9 @@
 
 import pytest
 
+from apis.group import GROUP
 from tests.helpers.kubernetes.cluster import is_namespace_gone
-from tests.helpers.kubernetes.environment import Served
+from tests.helpers.kubernetes.environment import Served, wait_until_discovered
 from tests.helpers.objects.builders import a_core, a_quota
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -12,17 +13,16 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 @pytest.mark.exhaustive
 def test_no_namespace_finishes_deleting_until_the_server_is_back(cluster, server: Served) -> None:
     cluster.apply(a_core("Namespace", "unrelated"))
-    available = ("wait", "apiservice/v1beta1.garden.sapcloud.io", "--timeout=100s")
 
     server.stop()
     try:
-        cluster.kubectl(*available, "--for=condition=Available=False")
+        cluster.kubectl("wait", f"apiservice/v1beta1.{GROUP}", "--for=condition=Available=False", "--timeout=100s")
         cluster.kubectl("delete", "namespace", "unrelated", "--wait=false")
         stuck = "--for=condition=NamespaceDeletionDiscoveryFailure"
         cluster.kubectl("wait", "namespace/unrelated", stuck, "--timeout=100s")
     finally:
         server.start()
-        cluster.kubectl(*available, "--for=condition=Available")
+        wait_until_discovered(cluster)
 
     cluster.wait(lambda: is_namespace_gone(cluster, "unrelated"))
 

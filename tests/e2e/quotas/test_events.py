@@ -10,7 +10,7 @@ from apis.group import GROUP
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from tests.helpers.kubernetes.cluster import RealCluster
-from tests.helpers.kubernetes.environment import Environment
+from tests.helpers.kubernetes.environment import Environment, wait_until_discovered
 from tests.helpers.objects.builders import a_shoot, a_worker
 
 pytestmark = pytest.mark.e2e
@@ -59,9 +59,9 @@ def test_each_event_is_created_once_across_a_change_of_leader(environment: Envir
             cluster.wait(lambda: expected <= events(cluster, namespace).keys())
         finally:
             server.start()
+            wait_until_discovered(cluster)
         quotas = f"quotas.{GROUP}"
         relieved = ("quota", "BelowThreshold")
-        cluster.wait(lambda: not cluster.kubectl("get", quotas, check=False).returncode)
         cluster.kubectl("delete", f"shoots.{GROUP}", "largest", "-n", namespace)
         cluster.wait(lambda: relieved in events(cluster, namespace))
 

@@ -18,7 +18,7 @@ from tests.helpers.clients.api import Api
 from tests.helpers.etcd.inspection import assert_exact
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
-from tests.helpers.kubernetes.environment import Environment
+from tests.helpers.kubernetes.environment import Environment, wait_until_discovered
 from tests.helpers.kubernetes.people import refusal, user_with_role, wait_allowed
 from tests.helpers.objects.builders import a_binding, a_core, a_meter, a_quota, a_shoot
 from tests.helpers.waiting import until
@@ -169,6 +169,7 @@ async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the
         await churn(team.home)
         for client in clients:
             client.cancel()
+    await asyncio.to_thread(wait_until_discovered, environment.cluster)
 
     async def follows_the_labels() -> bool:
         counts = [len(await api.items("Shoot", p)) for p in team_of if team_of[p] == team.home]

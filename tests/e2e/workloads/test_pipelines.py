@@ -20,7 +20,7 @@ import yaml
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
-from tests.helpers.kubernetes.environment import Served
+from tests.helpers.kubernetes.environment import Served, wait_until_discovered
 from tests.helpers.kubernetes.metering import Metering
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_core, a_meter, a_pod
@@ -121,6 +121,7 @@ def test_airflow_waits_for_quota_and_through_outages(
             server.start()
         meter.launch()
         meter.wait_ready()
+        wait_until_discovered(cluster)
         raised = '-p={"spec":{"metrics":{"requests.cpu":"4"}}}'
         cluster.kubectl("patch", "quotas.garden.sapcloud.io", team.name, "-n", namespace, "--type=merge", raised)
 
