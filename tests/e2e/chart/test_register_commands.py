@@ -63,7 +63,7 @@ def test_both_commands_change_nothing_until_the_chart_is_removed(hub, tmp_path, 
         "register",
         "unregister",
     ]
-    # Without controllers, only the commands write, and the chart's Secrets outlive it.
+    # While the controllers are paused, only the commands change objects, and uninstalling leaves the Secrets behind.
     with hub.controllers_paused():
         hub.shell(install)
         assert run(hub, "register --chart").returncode == 0

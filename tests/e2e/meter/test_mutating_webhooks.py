@@ -1,4 +1,4 @@
-"""A tenant who writes the patches of a mutating webhook, as Kyverno lets them, can't change their pods' claims."""
+"""A tenant can't change their pods' claims with a mutating webhook, such as Kyverno's."""
 
 from pathlib import Path
 

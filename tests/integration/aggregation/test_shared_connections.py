@@ -25,7 +25,7 @@ def proxy(server, authorities) -> ssl.SSLContext:
 
 @pytest.fixture
 async def path(server, cluster, authorities, namespace, quotas) -> str:
-    """The path of a namespace's quotas. There is one, and only the tenant can't change it."""
+    """Creates a quota that everyone except the tenant may change, and returns the path of its collection."""
     cluster.may = lambda spec: spec["user"] != "tenant"
     owner = authorities.users.client("owner")
     assert (await server.ask(quotas, pair=owner, method="POST", body=a_quota(namespace=namespace)))[0] == 201

@@ -2,10 +2,10 @@
 
 import ssl
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime
 
 import pytest
 
+from apis.meta.clock import utc_now
 from apis.meta.encoding.codec import encode
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, ensure_certificates
 from quotaapi.https.service_certificate import ServiceCertificate
@@ -18,7 +18,7 @@ SECOND = head_of("GET", "/livez", "Connection: close")
 
 @pytest.fixture
 def files(tmp_path) -> CertificateFiles:
-    return ensure_certificates(tmp_path, "127.0.0.1", lambda: datetime.now(UTC))
+    return ensure_certificates(tmp_path, "127.0.0.1", utc_now)
 
 
 @pytest.fixture
