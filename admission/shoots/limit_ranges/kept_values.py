@@ -4,9 +4,15 @@ A manifest that relies on a ShootLimitRange's defaults omits those fields in eve
 defaulted again, editing the range would resize running clusters. So defaults are only for new groups, as in Gardener.
 """
 
+from typing import Final
+
 from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, provider_of, workers_of
-from apis.meta.unstructured import text_at
+from apis.meta.fieldmanager.apply import LAST_APPLIED, last_applied
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
+
+_MANIFEST_ANNOTATIONS: Final = (LAST_APPLIED, "meta.helm.sh/release-name")
+"""`kubectl apply` and Helm add one of these to a patch that they have computed from a whole manifest."""
 
 
 def keep_values(shoot: Object, old: Object) -> list[str]:
@@ -28,6 +34,30 @@ def keep_values(shoot: Object, old: Object) -> list[str]:
         if is_stored and type(least) is int and type(most) is int and 0 <= most < least:
             contradicted.append(f"{path}.autoScalerMax")
     return contradicted
+
+
+def omitted_from_merge_patch(patch: Object, old: Object) -> list[str]:
+    """Returns the path of each required field that a JSON merge patch omits from an existing worker group.
+
+    Such a patch replaces the whole list, so keeping the values would hide that it removes everything else. A whole
+    manifest is meant to replace the list, so the result is empty for one.
+    """
+    required = required_fields(old)
+    stored = {worker["name"] for _, worker in workers_of(old)}
+    existing = [(path, worker) for path, worker in workers_of(patch) if text_at(worker, "name") in stored]
+    omitted = [f"{path}.{field}" for path, worker in existing for field in required if worker.get(field) is None]
+    return omitted if omitted and not _is_from_manifest(patch, old) else []
+
+
+def _is_from_manifest(patch: Object, old: Object) -> bool:
+    annotations = dict_at(patch, "metadata", "annotations")
+    if any(annotations.get(name) for name in _MANIFEST_ANNOTATIONS):
+        return True
+    # Every manifest has a profile, but it can't be changed, so a patch of single fields has no reason to include it.
+    if text_at(patch, "spec", "cloud", "profile"):
+        return True
+    # If the same manifest is applied again, kubectl leaves its annotation out of the patch.
+    return workers_of(patch) == workers_of(last_applied(old))
 
 
 def required_fields(shoot: Object) -> tuple[str, ...]:

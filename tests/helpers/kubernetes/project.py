@@ -24,6 +24,7 @@ TOOLS = {
     "force": "kubectl apply --force -f chart/templates",
     "replace": "kubectl replace -f chart/templates",
     "helm": "helm upgrade --install {release} chart",
+    "helm-client-side": "helm upgrade --install {release} chart --server-side=false",
     "helm-replace": "helm upgrade --install {release} chart --server-side=false --force-replace",
 }
 

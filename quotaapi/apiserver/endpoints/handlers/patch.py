@@ -1,6 +1,7 @@
 """Handles PATCH requests for an object or its status. The body's media type determines the type of patch."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from aiohttp import web
@@ -55,7 +56,7 @@ async def patch(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
             info.namespace,
             info.name,
             parsed.apply,
-            options,
+            replace(options, merge_patch=parsed.merge_body),
             subresource=info.subresource,
             size=parsed.size,
         )
