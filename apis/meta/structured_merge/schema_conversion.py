@@ -18,7 +18,7 @@ from apis.meta.schema.structural import (
     String,
     Struct,
 )
-from apis.meta.structured_merge.list_types import AtomicListType, MapListType, SetListType
+from apis.meta.structured_merge.list_types import AtomicListType, LenientListType, MapListType, SetListType
 from apis.meta.structured_merge.merge_types import (
     AtomicType,
     LeafType,
@@ -77,6 +77,7 @@ def compile_type(node: SchemaNode) -> MergeType:
 
 def _fields(node: Struct, ignored: frozenset[str] = frozenset()) -> ObjectType:
     declared = {name: compile_type(child) for name, child in node.fields.items()}
+    declared |= {name: LenientListType(DEDUCED, key) for name, key in node.merge_keys.items()}
     others = DEDUCED if node.preserve_unknown else None
     return ObjectType(declared, others, ignored=ignored)
 

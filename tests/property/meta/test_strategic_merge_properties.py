@@ -2,11 +2,12 @@
 
 from typing import Any
 
-from hypothesis import given
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from apis.garden.v1beta1.register import SHOOT
 from apis.meta.encoding import codec
+from apis.meta.errors import StatusError
 from apis.meta.patch.patches import merge
 from apis.meta.patch.strategic_merge import apply_strategic, object_schema
 from apis.meta.values import Object
@@ -72,3 +73,47 @@ def test_neither_argument_is_changed_nor_shared(old: list[Any], patch: list[Any]
         if isinstance(item, dict):
             item["changed"] = True
     assert codec.encode([obj, change]) == before
+
+
+LISTS = ("items", "workers", "zones", "conditions")
+plain_fields = st.sampled_from([*LISTS, "name", "type"])
+directives = st.sampled_from(
+    [
+        "$retainKeys",
+        *(f"{start}/{name}" for start in ("$setElementOrder", "$deleteFromPrimitiveList") for name in LISTS),
+    ]
+)
+
+
+def documents(fields: st.SearchStrategy[str], optional: dict[str, Any]) -> st.SearchStrategy[Object]:
+    def objects_of(values: st.SearchStrategy[Any]) -> st.SearchStrategy[Object]:
+        others = st.dictionaries(fields, values, max_size=2)
+        named = st.fixed_dictionaries({}, optional={"name": st.sampled_from("ab"), **optional})
+        return st.builds(lambda one, other: one | other, others, named)
+
+    values = st.recursive(
+        st.sampled_from(["a", "b", None]),
+        lambda inner: objects_of(inner) | st.lists(objects_of(inner), max_size=2) | st.lists(inner, max_size=2),
+        max_leaves=6,
+    )
+    return objects_of(values)
+
+
+stored_parts = documents(plain_fields, {})
+patch_parts = documents(plain_fields | directives, {"$patch": st.sampled_from(["delete", "replace", "merge"])})
+
+
+@settings(max_examples=300)
+@given(st.sampled_from(["status", "spec.other", "spec.cloud.aws"]), stored_parts, patch_parts)
+@example("spec.other", {"items": [{"name": "a"}]}, {"$patch": "replace", "items": [{"$patch": "delete", "name": "a"}]})
+def test_no_directive_is_ever_stored(path: str, old: Object, patch: Object) -> None:
+    for field in reversed(path.split(".")):
+        old = {field: old}
+        patch = {field: patch}
+
+    try:
+        new = apply_strategic(old, patch, SCHEMA)
+    except StatusError as error:
+        assert error.code in (400, 422)  # noqa: PT017
+    else:
+        assert b'"$' not in codec.encode(new)

@@ -315,3 +315,32 @@ def test_an_apply_without_fields_has_no_entry() -> None:
     result = applied(live, config)
     assert result.entries == []
     assert "managedFields" not in result.obj["metadata"]
+
+
+# A Shoot's conditions
+
+READY, HEALTHY = ({"type": name, "status": "True"} for name in ("Ready", "Healthy"))
+
+
+def with_conditions(live: Object, conditions: Any, manager: str) -> Object:
+    config = {"apiVersion": API_VERSION, "kind": "Shoot", "status": {"conditions": conditions}}
+    return applied_shoot(live, config, manager, subresource="status")
+
+
+@pytest.mark.parametrize("own", [[READY], [READY, READY], [{"status": "True"}, {"type": 1}], ["Ready", [READY]]])
+def test_each_controller_adds_and_removes_its_own_conditions(own: list[Any]) -> None:
+    live = with_conditions(applied_shoot(None, a_shoot()), [HEALTHY], "care")
+
+    live = with_conditions(live, own, "other")
+    assert live["status"]["conditions"] == [HEALTHY, *own]
+    assert with_conditions(live, own, "other") is live
+    assert with_conditions(live, [HEALTHY], "care") is live
+
+    assert with_conditions(live, [], "other")["status"]["conditions"] == [HEALTHY]
+
+
+def test_changing_another_controllers_condition_is_a_conflict() -> None:
+    live = with_conditions(applied_shoot(None, a_shoot()), [HEALTHY], "care")
+    with pytest.raises(StatusError) as refused:
+        with_conditions(live, [{**HEALTHY, "status": "False"}], "other")
+    assert refused.value.code == 409
