@@ -15,6 +15,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.people import Hands
 from tests.helpers.kubernetes.project import PRIVATE, Project, a_project
+from tests.helpers.kubernetes.workplace import Workplace
 from tests.helpers.objects.builders import a_binding, a_quota, a_shoot, a_worker, an_object
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -116,6 +117,47 @@ def test_hibernating_with_apply_keeps_another_clients_group(project: Project) ->
     assert shoot["spec"]["hibernation"] == {"enabled": True}
     assert workers(shoot) == [a_worker(), added]
     assert "warning" not in told.lower()
+
+
+def test_a_merge_patch_of_one_field_removes_no_group(project: Project) -> None:
+    groups = [a_worker(name="web"), a_worker(name="db")]
+    project.deploy("apply", project.manifest(*groups))
+    patch = {"spec": {"cloud": {"aws": {"workers": [{"name": "web", "autoScalerMax": 3}]}}}}
+
+    told = project.as_admin("patch", "shoot", project.shoot_name, "--type=merge", "-p", encode(patch).decode())
+
+    assert mentions(told, "Forbidden", "strategic merge patch"), told
+    assert workers(project.shoot()) == groups
+
+
+@pytest.mark.parametrize("tool", ["apply", "server-side", "replace", "helm", "helm-client-side"])
+def test_a_manifest_that_relies_on_defaults_can_remove_a_group(project: Project, tool: str) -> None:
+    stored = set_range(project, 2)
+    project.deploy("apply" if tool == "replace" else tool, project.manifest(BARE, {"name": "db"}))
+    project.cluster.kubectl("delete", "shootlimitrange", "range", "-n", project.name)
+
+    project.deploy(tool, project.manifest(BARE))
+
+    assert workers(project.shoot()) == [stored]
+
+
+def test_a_client_side_rollback_can_remove_a_group(project: Project) -> None:
+    stored = set_range(project, 2)
+    project.deploy("helm-client-side", project.manifest(BARE))
+    project.deploy("helm-client-side", project.manifest(BARE, {"name": "db"}))
+
+    Workplace(project.folder, project.member, project.name).run(f"helm rollback {project.shoot_name} -n {project.name}")
+
+    assert workers(project.shoot()) == [stored]
+
+
+def test_applying_an_empty_label_value_does_not_select_every_namespace(project: Project) -> None:
+    quota = a_quota(name="unset", namespace=project.name, scope="shared", selects={"team": "unset"})
+    quota["spec"]["namespaceSelector"]["matchLabels"]["team"] = None
+
+    told = Hands(project.cluster, project.sponsor, project.name)("apply", "-f-", stdin=encode(quota))
+
+    assert mentions(told, "spec.namespaceSelector.matchLabels[team]"), told
 
 
 def test_kept_values_must_still_fit_the_limit_range_and_the_quota(own_project: Project) -> None:

@@ -5,12 +5,13 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.register import QUOTA, RESOURCES, SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.register import METER, QUOTA, RESOURCES, SHOOT_LIMIT_RANGE
 from apis.meta.encoding.codec import encode
 from apis.meta.errors import StatusError
 from apis.meta.fieldmanager.apply import LAST_APPLIED
 from apis.meta.patch.patches import parse_json_patch, parse_merge_patch
 from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
+from apis.meta.resource import Resource
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.object_validation import applied_null_errors
@@ -110,6 +111,20 @@ def test_a_null_in_an_applied_manifest_is_refused_unless_that_is_stored_already(
 
     assert error.field == "spec.limits[0].max[cpu]"
     assert applied_null_errors(SHOOT_LIMIT_RANGE, limits, limits) == []
+
+
+@pytest.mark.parametrize(
+    ("resource", "spec", "field"),
+    [
+        (QUOTA, {"namespaceSelector": {"matchLabels": {"team": None}}}, "namespaceSelector.matchLabels[team]"),
+        (METER, {"namespaceSelector": {"matchLabels": {"team": None}}}, "namespaceSelector.matchLabels[team]"),
+        (METER, {"prices": [{"nodeLabels": {"spot": None, "zone": ""}}]}, "prices[0].nodeLabels[spot]"),
+    ],
+)
+def test_a_null_label_value_in_an_applied_manifest_is_refused(resource: Resource, spec: Object, field: str) -> None:
+    found = applied_null_errors(resource, applied(encode({"spec": spec}).decode()), None)
+
+    assert [error.field for error in found] == [f"spec.{field}"]
 
 
 @pytest.mark.parametrize("manifest", ["null", "{null", "[null]", '{"spec":{"metrics":[null]}}'])
