@@ -37,6 +37,14 @@ async def test_a_subresource_that_a_kind_does_not_have_is_named(server, method) 
     assert mentions(status["message"], "subresource", "scale", "status", "usage")
 
 
+@pytest.mark.parametrize("name", ["mine", "other"])
+async def test_a_post_to_an_objects_path_creates_nothing(server, name: str) -> None:
+    answer = await server.session.post(f"{QUOTAS}/mine", json=a_quota(name=name, namespace="ns"))
+
+    assert answer.status == 405
+    assert (await server.session.get(f"{QUOTAS}/{name}")).status == 404
+
+
 async def test_every_answer_has_an_audit_id_and_is_not_to_be_cached(server) -> None:
     for path in (f"{QUOTAS}/missing", "/nowhere", "/readyz", QUOTAS):
         answer = await server.session.get(path, headers={"Audit-Id": "from-the-proxy"})
