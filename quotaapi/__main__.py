@@ -74,7 +74,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     )
     names = [name for group in COMMAND_GROUPS.values() for name in group]
     parser.add_argument("command", choices=names, metavar="COMMAND")
-    parser.add_argument("arguments", nargs=argparse.REMAINDER, metavar="...")
+    parser.add_argument("arguments", nargs=argparse.REMAINDER, allow_empty=True, metavar="...")
     if not (sys.argv[1:] if argv is None else argv):
         parser.print_help(sys.stderr)
         return 2

@@ -79,7 +79,7 @@ def add_connection_flags(
 
     for name, (metavar, about) in _FLAGS.items():
         flags = ("-s", "--server") if name == "server" else (f"--{name}",)
-        add(*flags, dest=name, metavar=metavar, about=about)
+        add(*flags, dest=name, allow_empty=True, metavar=metavar, about=about)  # As in kubectl, empty means unset.
     add(
         "--as-group",
         # Use a separate `dest`, or groups given after the subcommand would replace groups given before it.
@@ -95,7 +95,7 @@ def add_connection_flags(
     for value, action in (("true", "store_true"), ("false", "store_false")):
         add(f"--{_INSECURE}={value}", dest=_INSECURE, action=action)
     for refused, why in _UNSUPPORTED.items():
-        add(*refused, action=_Unsupported, nargs="?", const=why)
+        add(*refused, action=_Unsupported, nargs="?", allow_empty=True, const=why)
 
 
 def overrides_of(options: argparse.Namespace) -> Overrides:

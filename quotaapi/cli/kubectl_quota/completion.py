@@ -101,7 +101,7 @@ def _flags(parser: CommandParser) -> dict[str, Slot | None]:
 def _value_of(argument: argparse.Action) -> Slot | None:
     if argument.nargs == 0:
         return None
-    return Slot(tuple(argument.choices or ()), str(argument.metavar or ""))
+    return Slot(tuple(filter(None, argument.choices or ())), str(argument.metavar or ""))
 
 
 def _look_up(metavar: str, before: Sequence[str]) -> list[str]:

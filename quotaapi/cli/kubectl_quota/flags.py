@@ -157,17 +157,17 @@ def add_common(parser: CommandParser, command: str = "") -> None:
     """Adds the flags that the plugin has in common with kubectl.
 
     Call this for the top-level parser, and again for the parser of each subcommand. Users can then put the
-    flags before or after the subcommand.
+    flags before or after the subcommand. As in kubectl, an empty value stands for the default.
     """
 
     def add(*flags: str, unset: object, **options: Any) -> None:
-        parser.add_argument(*flags, default=argparse.SUPPRESS if command else unset, **options)
+        parser.add_argument(*flags, default=argparse.SUPPRESS if command else unset, allow_empty=True, **options)
 
     about = _NAMESPACE_HELP.get(command, "the namespace; defaults to that of your context")
-    add("-n", "--namespace", unset=None, metavar="NAMESPACE", help=about)
+    add("-n", "--namespace", unset=None, type=lambda name: name or None, metavar="NAMESPACE", help=about)
     if formats := _formats(command):
         about = "the output format; wide shows all columns" if "wide" in formats else "the output format"
-        add("-o", "--output", action="store", unset="", choices=formats, help=about)
+        add("-o", "--output", action="store", unset="", choices=(*formats, ""), metavar="|".join(formats), help=about)
     if not command or command in _LISTS:
         add("-A", "--all-namespaces", unset=False, action="store_true", help="look in all namespaces")
         add("--no-headers", unset=False, action="store_true", help="print tables without headings")
@@ -297,7 +297,7 @@ def _add_request_flags(request: CommandParser, approve: CommandParser, deny: Com
     )
     for add in (approve.add_argument, deny.add_argument):
         add("--uid", default="", help="fail if the request no longer has this metadata.uid")
-        add("--message", default="", metavar="TEXT", help="an explanation for the team")
+        add("--message", default="", allow_empty=True, metavar="TEXT", help="an explanation for the team")
     amounts = {
         "--metric": "a limit increase to {}, such as requests.cpu=8; can be repeated",
         "--budget": "a budget increase to {}, such as cost=500, or gpu=100 for 100 GPU hours; can be repeated",
