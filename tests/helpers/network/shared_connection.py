@@ -8,6 +8,8 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 CHUNKED = "Transfer-Encoding: chunked"
+EXPECTING = ("Expect: 100-continue", "Content-Length: 4")
+"""The headers of a request that waits for an invitation to send its body."""
 WAIT_SECONDS = 60
 
 

@@ -5,7 +5,15 @@ import ssl
 import pytest
 
 from apis.meta.encoding.codec import encode
-from tests.helpers.network.shared_connection import CHUNKED, Responses, Wait, chunked_body, head_of, send_both
+from tests.helpers.network.shared_connection import (
+    CHUNKED,
+    EXPECTING,
+    Responses,
+    Wait,
+    chunked_body,
+    head_of,
+    send_both,
+)
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.server.process import GROUP_PATH
 
@@ -54,6 +62,14 @@ async def test_a_trailer_gives_the_next_user_no_group(server, proxy, path, names
     responses = await send_both(server.port, proxy, head, body, raising_the_quota(path), wait)
 
     assert responses == Responses([status], first_closes=True)
+
+
+async def test_a_body_that_was_never_invited_does_not_swallow_the_next_request(server, proxy, path) -> None:
+    head = head_of("POST", path, TENANT, JSON, *EXPECTING)
+
+    responses = await send_both(server.port, proxy, head, b"", raising_the_quota(path))
+
+    assert responses == Responses([403], first_closes=True)
 
 
 @pytest.mark.parametrize("has_body", [True, False])

@@ -10,7 +10,15 @@ from apis.meta.encoding.codec import encode
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, ensure_certificates
 from quotaapi.https.service_certificate import ServiceCertificate
 from quotaapi.meter.installation.endpoints import Endpoints, ServingCertificate, listening
-from tests.helpers.network.shared_connection import CHUNKED, Responses, Wait, chunked_body, head_of, send_both
+from tests.helpers.network.shared_connection import (
+    CHUNKED,
+    EXPECTING,
+    Responses,
+    Wait,
+    chunked_body,
+    head_of,
+    send_both,
+)
 
 REVIEW = encode({"request": {"uid": "1"}})
 SECOND = head_of("GET", "/livez", "Connection: close")
@@ -48,6 +56,12 @@ async def test_a_trailer_does_not_reach_the_next_request(port, tls, path, wait, 
     responses = await send_both(port, tls, head_of("POST", path, CHUNKED), body, SECOND, wait)
 
     assert responses == Responses([status], first_closes=True)
+
+
+async def test_a_body_that_was_never_invited_does_not_swallow_the_next_request(port, tls) -> None:
+    responses = await send_both(port, tls, head_of("POST", "/unknown", *EXPECTING), b"", SECOND)
+
+    assert responses == Responses([404], first_closes=True)
 
 
 @pytest.mark.parametrize(
