@@ -135,6 +135,10 @@ async def test_a_department_admin_cannot_widen_what_a_descendant_with_evict_sele
         (budgeted("Expire", "cost", selects=None), False, None),
         (budgeted("Expire", "machines"), False, None),
         (budgeted("Expire"), True, CPU),
+        (budgeted("Expire", "cost", scope="secret", selects=None), True, "scope secret"),
+        (budgeted("Expire", "cpu", scope="shared"), True, "scope shared"),
+        (budgeted("Expire", scope="secret", selects=None), True, CPU),
+        (edited(budgeted("Expire", "cost", scope="secret", selects=None), {"action": "Warn"}), True, "spec.action"),
         (edited(budgeted("Deny"), {"budget": {"gracePeriod": "1h"}}), False, "gracePeriod"),
     ],
 )
