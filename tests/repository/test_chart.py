@@ -194,6 +194,7 @@ def test_the_web_ui_has_no_rights_and_is_reached_through_its_proxy_if_it_has_one
     assert pod["automountServiceAccountToken"] is False
     assert ("--trusted-proxy=127.0.0.1" in pod["containers"][0]["args"]) is bool(proxy)
     assert ("--cookie-expire=8h" in pod["containers"][-1]["args"]) is bool(proxy)
+    assert any(flag.startswith("--cookie-name=__Host-") for flag in pod["containers"][-1]["args"]) is bool(proxy)
     assert spec["Service"]["ports"][0]["targetPort"] == port
     assert spec["NetworkPolicy"]["ingress"] == [{"ports": [{"port": port, "protocol": "TCP"}]}]
     assert spec["Ingress"]["rules"][0]["host"] == "quota.example.com"

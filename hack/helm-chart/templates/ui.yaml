@@ -73,6 +73,8 @@ spec:
         # Everyone may sign in; RBAC decides what they see.
         - --email-domain=*
         - --pass-authorization-header
+        # The prefix keeps other hosts in the same domain from setting this cookie.
+        - --cookie-name=__Host-quotaapi-session
         - --cookie-samesite=lax
         # Must be shorter than the lifetime of an ID token.
         - --cookie-refresh=4m

@@ -115,6 +115,8 @@ def test_a_member_reads_the_bill_requests_quota_and_signs_out(cluster, sso, secr
     with sso.proxy(secret | {"OAUTH2_PROXY_CLIENT_ID": client, "OAUTH2_PROXY_SCOPE": SCOPES[client]}, *overrides):
         browser.open(sso.url + HOME)
         sign_in(browser)
+        # Browsers don't let other hosts in the same domain set a cookie with this prefix.
+        assert any(cookie["name"].startswith("__Host-quotaapi-session") for cookie in browser.driver.get_cookies())
         browser.press("Bill of research/vision")
         assert sorted(browser.texts(".sortable tbody th")) == ["vision-dev", "vision-prod"]
         assert browser.violations() == []
