@@ -117,6 +117,7 @@ def test_the_demo_has_the_account_of_the_examples(demo: Demo, clone: Path) -> No
     examples = [decode_yaml(path.read_bytes()).value for path in paths]
     printed = in_second_shell(f"kubectl get -o json -f {','.join(map(str, paths))}", demo, clone)
 
+    assert decode_yaml(example("README.md", "trial-quota").encode()).value.items() <= examples[2].items()
     assert decode_yaml(example("README.md", "trial-binding").encode()).value.items() <= examples[3].items()
     for expected, stored in zip(examples, decode_json(printed.encode()).value["items"], strict=True):
         for field in ("spec", "secretRef", "quotas"):

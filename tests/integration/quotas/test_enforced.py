@@ -373,10 +373,15 @@ async def test_a_limit_that_counts_no_shoot_says_what_to_write(api: Api, field: 
     assert not mentions(str(unrelated.warnings), f"use {instead}")
 
 
+async def test_an_accounts_quota_gets_that_advice_before_any_cloud_profile_exists(api: Api) -> None:
+    created = await api.create(a_quota(scope="secret", metrics={"requests.cpu": "4"}))
+
+    assert mentions(str(created.warnings), "requests.cpu", "Shoots", "use cpu")
+
+
 @pytest.mark.parametrize(
     ("quota", "has_profile"),
     [
-        (a_quota(metrics={"requests.cpu": "4"}), False),
         (a_quota(scope="project", metrics={"requests.cpu": "4"}), False),
         (a_quota(metrics={"requests.cpu": "4", "cpus": "8"}), True),
         (a_quota(metrics={"requests.storage": "1Ti", "pods": "9", "nodes.cpu": "8"}), True),
