@@ -139,3 +139,28 @@ def test_a_member_is_not_told_to_act_before_a_deadline_that_has_passed(site: Ins
     page.shows(WARNING, "budget", "raised", "soon")
     assert date_of(site, "shoot", "deadline")[:4] not in " ".join(page.texts(WARNING))
     assert not mentions(page.text(), "before then")
+
+
+def a_terminating(site: Installation, plural: str, obj: Object) -> str:
+    obj["metadata"]["finalizers"] = ["example.com/hold"]
+    site.have(obj)
+    name = text_at(obj, "metadata", "name")
+    site.api("DELETE", f"namespaces/garden-dev/{plural}/{name}").raise_for_status()
+    return f"garden-dev/{name}"
+
+
+def test_the_plugin_says_that_a_cluster_or_claim_is_being_deleted(site: Installation, capsys) -> None:
+    claim = a_claim("ending", expirationTime=format_rfc3339(BACK + timedelta(days=1)))
+    for name in (a_terminating(site, "shoots", a_shoot("going")), a_terminating(site, "quotaclaims", claim)):
+        assert site.plugin(ADMIN, "extend", name, "--days", "3", now=BACK) == 1
+        assert mentions(capsys.readouterr().err, name, "being deleted")
+
+
+def test_the_form_offers_no_request_for_a_cluster_that_is_being_deleted(site: Installation) -> None:
+    site.have(a_quota(name="own", scope="project", days=14), a_binding(name="own", quotas=["own"]))
+    name = a_terminating(site, "shoots", a_shoot("leaving", binding="own"))
+
+    page = Reader(site.url, site.user(MEMBER), f"/clusters/{name}/extend")
+
+    page.shows(WARNING, "being deleted")
+    assert not mentions(page.text(), "Request")
