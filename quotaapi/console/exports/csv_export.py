@@ -8,16 +8,18 @@ from quotaapi.console.text.display import one_line
 
 _FORMULA: Final = re.compile(r"\s*[=+\-@\uff1d\uff0b\uff0d\uff20]|[\t\r\n]")
 """Matches the start of a cell that a spreadsheet would evaluate as a formula, including the full-width characters."""
+_INNER_FORMULA: Final = re.compile(r';(?=[\s"]*[=+\-@\uff1d\uff0b\uff0d\uff20])')
+"""Matches a semicolon at which a spreadsheet could start a new cell with a formula."""
 _NUMBER: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 
 
 def csv_text(rows: Iterable[Iterable[object]]) -> str:
     """Formats rows as RFC 4180 CSV.
 
-    A cell that could be mistaken for a formula is prefixed with an apostrophe.
+    A cell that could be mistaken for a formula is prefixed with an apostrophe. So is such text after a semicolon,
+    because a spreadsheet that only splits at semicolons ignores the quotes around a cell.
 
-    All cells are quoted, because a spreadsheet that splits at semicolons would otherwise find new cells
-    inside them. The exception is None, which is written as an empty field without quotes, so that importers
+    All cells are quoted. The exception is None, which is written as an empty field without quotes, so that importers
     can tell a null from an empty string.
     """
     return "".join(",".join(map(_field, row)) + "\r\n" for row in rows)
@@ -29,5 +31,5 @@ def _field(cell: object) -> str:
     text = str(cell)
     if _FORMULA.match(text) and not _NUMBER.fullmatch(text):
         text = f"'{text}"
-    escaped = one_line(text).replace('"', '""')
+    escaped = _INNER_FORMULA.sub(";'", one_line(text)).replace('"', '""')
     return f'"{escaped}"'
