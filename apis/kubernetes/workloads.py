@@ -11,8 +11,11 @@ from apis.kubernetes.kueue import is_queued
 from apis.meta.unstructured import controller_of, is_condition_true, own_namespace, text_at
 from apis.meta.values import Object
 
-_JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-[0-9]{8}")
-"""Matches the name of a CronJob's Job: the CronJob's name, followed by the scheduled time in minutes since 1970."""
+_JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-(?:2[6-9]|[3-9][0-9])[0-9]{6}")
+"""Matches the name of a CronJob's Job: the CronJob's name, followed by the scheduled time in minutes since 1970.
+
+It accepts the times from 2019 to 2160. A date such as 20270104 is a smaller number.
+"""
 
 _REVISION_LABELS: Final = {"Deployment": "pod-template-hash", "Rollout": "rollouts-pod-template-hash"}
 """Each of these kinds names its ReplicaSets by appending the value of a pod label to its own name."""

@@ -19,6 +19,8 @@ from tests.helpers.server.process import ROOT
         ("ReplicaSet", "web-api-77c8", "Rollout/web-api"),
         ("ReplicaSet", "web-api", "ReplicaSet/web-api"),
         ("Job", "backup-29384756", "CronJob/backup"),
+        ("Job", "backup-99999999", "CronJob/backup"),
+        ("Job", "backup-20270104", "Job/backup-20270104"),
         ("Job", "backup-2", "Job/backup-2"),
         ("StatefulSet", "db-5d4f", "StatefulSet/db-5d4f"),
     ],
