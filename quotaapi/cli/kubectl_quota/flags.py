@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.metric_names import canonical_name
@@ -297,7 +297,7 @@ def _add_request_flags(request: CommandParser, approve: CommandParser, deny: Com
     )
     for add in (approve.add_argument, deny.add_argument):
         add("--uid", default="", help="fail if the request no longer has this metadata.uid")
-        add("--message", default="", allow_empty=True, metavar="TEXT", help="an explanation for the team")
+        add("--message", allow_empty=True, metavar="TEXT", help="an explanation for the team")
     amounts = {
         "--metric": "a limit increase to {}, such as requests.cpu=8; can be repeated",
         "--budget": "a budget increase to {}, such as cost=500, or gpu=100 for 100 GPU hours; can be repeated",
@@ -306,7 +306,10 @@ def _add_request_flags(request: CommandParser, approve: CommandParser, deny: Com
         for flag, about in amounts.items():
             add(flag, action="append", default=[], type=_amount, metavar=AMOUNT, help=about.format(verb))
         add("--days", type=days, metavar="N", help="additional lifetime of trial clusters, in days")
-        add("--until", type=_time, metavar="DATE", help=f"when the grant ends: {_DATE}")
+    about = f"when the grant ends: {_DATE}"
+    request.add_argument("--until", type=_time, metavar="DATE", help=about)
+    about += "; '' removes the date, unless the request has one"
+    approve.add_argument("--until", type=_time_or_empty, allow_empty=True, metavar="DATE", help=about)
 
 
 def _grouping(offered: Groupings, text: str) -> str:
@@ -349,6 +352,10 @@ def _time(text: str) -> datetime:
         return parse_time(text)
     except ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} is not a date such as 2027-03-31") from None
+
+
+def _time_or_empty(text: str) -> datetime | Literal[""]:
+    return _time(text) if text else ""
 
 
 def _amount(text: str) -> tuple[str, str]:

@@ -19,7 +19,7 @@ COMMAND_GROUPS: Final = {
     "Quota Request Commands": {
         "request": "request a higher limit or a larger budget",
         "requests": "list quota requests and their decisions",
-        "approve": "grant a quota request, in full or in part",
+        "approve": "grant a quota request, in full or in part, or change a grant",
         "deny": "deny a quota request, or revoke a grant",
     },
     "Expiration Commands": {
@@ -85,6 +85,7 @@ EXAMPLES: Final = {
     "approve": {
         "shop/more": "Grant a request in full",
         "shop/more --metric requests.cpu=4": "Grant only 4 CPUs, and everything else as requested",
+        "shop/more --until 2027-03-31": "Change the end date of an existing grant, and keep its amounts",
     },
     "deny": {"shop/more --message 'Not before March'": "Deny a request, and explain why"},
     "expiring": {"-A --days 30": "List everything that expires within 30 days"},

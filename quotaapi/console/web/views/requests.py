@@ -137,6 +137,8 @@ async def decide(visit: Visit) -> Screen:
             effects = await _decide(visit, request, decision, version)
     else:
         visit.form = terms_form(_offered(request))
+        if is_granted(request):
+            visit.form["message"] = request["status"].get("message", "")
     quotas = await quota_reader.quotas_for_decision(visit, request)
     is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
     may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)

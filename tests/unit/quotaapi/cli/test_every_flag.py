@@ -20,7 +20,7 @@ EMPTY_HAS_A_MEANING = {
     "quotaapi register": {"--reader-groups"},
     "quotaapi install-meters": {"--action", "--failure-policy", "--confirm-prices", "--metered-cluster"},
     "quotaapi observe": {"--namespace"},
-    "kubectl quota approve": {"--message"},
+    "kubectl quota approve": {"--message", "--until"},
     "kubectl quota deny": {"--message"},
 }
 CONNECTION_FLAGS = {

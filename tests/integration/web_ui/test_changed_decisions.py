@@ -1,0 +1,69 @@
+"""A decision on a quota request only changes what its author mentions, and only in the state that they saw."""
+
+import pytest
+
+from tests.helpers.clients.api import Object
+from tests.helpers.ui.form_setup import ask, home, items, namespace
+from tests.helpers.ui.installation import ADMIN, Installation
+
+__all__ = ["home", "namespace"]  # Fixtures
+
+pytestmark = pytest.mark.integration
+
+END = "2099-03-31T08:00:00Z"
+GRANTED = {"metrics": {"cpu": "4"}, "budget": {"metrics": {"gpu": "10"}}, "expirationTime": END}
+MESSAGE = "Half of it.\nAsk again in April."
+
+
+def decide(site: Installation, namespace: str, verdict: str, **fields: object) -> None:
+    path = f"namespaces/{namespace}/quotarequests/more/approval"
+    site.api("PUT", path, {"decision": verdict, **fields}).raise_for_status()
+
+
+def status(site: Installation, namespace: str) -> Object:
+    (request,) = items(site, namespace, "quotarequests")
+    found: Object = request["status"]
+    return found
+
+
+@pytest.fixture
+def pending(site: Installation, home: str, namespace: str) -> str:
+    """A namespace whose request `more` asks for something of every kind."""
+    spec = {"metrics": {"memory": "100Gi"}, "budget": {"metrics": {"gpu": "100", "memory": "1Pi"}}}
+    site.api("PATCH", f"namespaces/{home}/quotas/share", {"spec": spec}).raise_for_status()
+    metrics = {"cpu": "8", "gpu": "2", "memory": "64Gi"}
+    budget = {"metrics": {"gpu": "50", "memory": "1Ti"}}
+    ask(site, namespace, home, metrics=metrics, budget=budget, additionalLifetimeDays=3)
+    return namespace
+
+
+@pytest.fixture
+def granted(site: Installation, pending: str) -> str:
+    """The same namespace, after a part of its request was granted."""
+    decide(site, pending, "Grant", **GRANTED, additionalLifetimeDays=0, message=MESSAGE)
+    return pending
+
+
+def test_approve_keeps_what_it_does_not_mention(site, granted) -> None:
+    expected: Object = dict(GRANTED)
+    for flag, change in (
+        ("--yes", {}),
+        ("--metric=gpu=1", {"metrics": {"cpu": "4", "gpu": "1"}}),
+        ("--until=2099-04-30", {"expirationTime": "2099-04-30T23:59:59Z"}),
+        ("--days=2", {"additionalLifetimeDays": 2}),
+        ("--budget=gpu=20", {"budget": {"metrics": {"gpu": "20"}}}),
+        ("--metric=cpu=0", {"metrics": {"gpu": "1"}}),
+    ):
+        assert site.plugin(ADMIN, "approve", f"{granted}/more", "--yes", flag) == 0
+
+        expected |= change
+        stored = status(site, granted)
+        assert (stored["granted"], stored.get("message")) == (expected, MESSAGE), flag
+
+
+def test_empty_values_remove_the_date_and_the_message_of_a_grant(site, granted) -> None:
+    assert site.plugin(ADMIN, "approve", f"{granted}/more", "--yes", "--until", "", "--message", "") == 0
+
+    stored = status(site, granted)
+    assert stored["granted"] == {"metrics": GRANTED["metrics"], "budget": GRANTED["budget"]}
+    assert "message" not in stored
