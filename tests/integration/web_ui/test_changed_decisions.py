@@ -1,10 +1,15 @@
 """A decision on a quota request only changes what its author mentions, and only in the state that they saw."""
 
+import sys
+from types import SimpleNamespace
+
 import pytest
 
 from tests.helpers.clients.api import Object
 from tests.helpers.ui.form_setup import ask, home, items, namespace
 from tests.helpers.ui.installation import ADMIN, Installation
+from tests.helpers.ui.notices import ERROR, WARNING
+from tests.helpers.ui.reader import Reader
 
 __all__ = ["home", "namespace"]  # Fixtures
 
@@ -67,3 +72,42 @@ def test_empty_values_remove_the_date_and_the_message_of_a_grant(site, granted) 
     stored = status(site, granted)
     assert stored["granted"] == {"metrics": GRANTED["metrics"], "budget": GRANTED["budget"]}
     assert "message" not in stored
+
+
+@pytest.mark.parametrize("other", [{"verdict": "Deny"}, {"verdict": "Grant", "metrics": {"cpu": "1"}}])
+def test_approve_does_not_replace_a_decision_that_was_made_while_it_asked(site, pending, monkeypatch, other) -> None:
+    decided = []
+
+    def answer() -> str:
+        decide(site, pending, **other)
+        decided.append(status(site, pending))
+        return "y\n"
+
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(readline=answer))
+
+    assert site.plugin(ADMIN, "approve", f"{pending}/more") == 1
+    assert [status(site, pending)] == decided
+
+
+def test_a_grant_that_the_page_did_not_show_is_not_withdrawn(site, pending) -> None:
+    page = Reader(site.url, site.user(f"edit@{pending}"), f"/requests/{pending}/more/withdraw")
+    decide(site, pending, "Grant", **GRANTED)
+
+    page.press("Withdraw the request")
+
+    assert page.status == 409
+    assert status(site, pending)["granted"]["metrics"] == {"cpu": "4"}
+    page.shows(WARNING, "cpu", 4)
+    page.press("Withdraw the request")
+    assert not items(site, pending, "quotarequests")
+
+
+def test_a_grant_that_the_page_did_not_show_is_not_taken_back(site, granted) -> None:
+    page = Reader(site.url, ADMIN, f"/requests/{granted}/more")
+    page.press("Take back")
+    decide(site, granted, "Grant", metrics={"cpu": "1"})
+
+    page.press("Confirm")
+
+    assert (page.status, status(site, granted)["phase"]) == (409, "Granted")
+    assert page.texts(ERROR)

@@ -260,12 +260,19 @@ async def withdraw(visit: Visit) -> Screen:
     await visit.require("delete", "quotarequests", *here)
     request = await visit.named("quotarequests")
     path = path_of("quotarequests", *here)
+    version = fingerprint(request["status"])
     warnings: list[str] = []
     with visit.attempt():
-        if visit.posted:
-            options = {"preconditions": {"uid": visit.form.get("uid", "")}}
-            await visit.call("DELETE", path, options)
-            raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
         if budget_metrics(request, "status", "granted"):
             warnings = confirming.warnings(await visit.call("DELETE", path, query=confirming.DRY_RUN))
-    return Screen("withdraw", warnings=warnings, request=request)
+        if visit.posted:
+            if visit.form.get("version") != version:
+                change = f"The request has changed in the meantime, and is now {request['status']['phase'].lower()}."
+                raise ConsoleError(f"{change} Review it below, and then try again.", 409)
+            preconditions = {
+                "uid": visit.form.get("uid", ""),
+                "resourceVersion": request["metadata"]["resourceVersion"],
+            }
+            await visit.call("DELETE", path, {"preconditions": preconditions})
+            raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
+    return Screen("withdraw", warnings=warnings, request=request, version=version)
