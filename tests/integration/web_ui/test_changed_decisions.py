@@ -4,6 +4,7 @@ import sys
 from types import SimpleNamespace
 
 import pytest
+from selenium.webdriver.common.keys import Keys
 
 from tests.helpers.clients.api import Object
 from tests.helpers.ui.form_setup import ask, home, items, namespace
@@ -111,3 +112,26 @@ def test_a_grant_that_the_page_did_not_show_is_not_taken_back(site, granted) -> 
 
     assert (page.status, status(site, granted)["phase"]) == (409, "Granted")
     assert page.texts(ERROR)
+
+
+def test_enter_reviews_an_amount_that_was_edited_after_take_back(site, browser, granted) -> None:
+    browser.open(f"{site.url}/requests/{granted}/more", ADMIN)
+    browser.press("Take back")
+
+    browser.fill({"CPUs": "2"})
+    browser.control("CPUs").send_keys(Keys.ENTER)
+
+    browser.sees("2 more CPUs")
+    assert status(site, granted)["granted"] == GRANTED
+    browser.press("Confirm")
+    assert status(site, granted)["granted"] == GRANTED | {"metrics": {"cpu": "2"}}
+
+
+def test_an_edit_before_take_back_does_not_keep_the_grant(site, granted) -> None:
+    page = Reader(site.url, ADMIN, f"/requests/{granted}/more")
+
+    page.fill({"CPUs": "2"})
+    page.press("Take back")
+    page.press("Confirm")
+
+    assert status(site, granted)["phase"] == "Denied"

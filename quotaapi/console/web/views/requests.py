@@ -153,6 +153,8 @@ async def decide(visit: Visit) -> Screen:
         quotas=quotas,
         increases=increases(request, _offered(request), quotas.applied),
         effects=effects,
+        chosen=decision.get("decision", ""),
+        terms_shown=_terms_fingerprint(visit.form),
         confirmation=fingerprint(decision),
         is_quota_owner=is_quota_owner,
         may_decide=may_decide,
@@ -240,7 +242,10 @@ def _decision(form: Form, request: RawQuotaRequest) -> Object:
     The decision includes the UID of the request that the user reviewed, so it can't apply to a new request
     with the same name.
     """
-    chosen = form.get("decision", form.get("chosen", ""))
+    # Enter presses the form's first button, which is Confirm while a decision is being reviewed. A user who has
+    # edited the terms since then wants to change the grant, even if the review was about taking it back.
+    is_edited = is_granted(request) and form.get("termsShown") != _terms_fingerprint(form)
+    chosen = form.get("decision", GRANT if is_edited else form.get("chosen", ""))
     decision: Object = {
         "metadata": {"uid": form.get("uid", "")},
         "decision": chosen,
@@ -252,6 +257,12 @@ def _decision(form: Form, request: RawQuotaRequest) -> Object:
         if "expirationTime" in decision and form["expirationTime"] == terms_form(offered)["expirationTime"]:
             decision["expirationTime"] = offered["expirationTime"]  # the field does not show the time of day
     return decision
+
+
+def _terms_fingerprint(form: Form) -> str:
+    """Returns a fingerprint of the amounts, the days and the date in the decision form."""
+    fields = ("metrics[", "budget.metrics[", "additionalLifetimeDays", "expirationTime")
+    return fingerprint({name: text for name, text in form.items() if text and name.startswith(fields)})
 
 
 async def withdraw(visit: Visit) -> Screen:
