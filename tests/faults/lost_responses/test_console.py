@@ -121,7 +121,7 @@ async def test_reads_reviews_and_dry_runs_store_nothing(api, client) -> None:
 
 
 async def test_the_plugin_says_how_to_check(api, tmp_path, capsys) -> None:
-    api.script = ["504"]
+    api.script = ["200", "504"]  # The plugin reads the request before it denies it.
     arguments = ["deny", "more", "-n", "dev", f"--kubeconfig={tmp_path}/config"]
     assert await asyncio.to_thread(main, arguments) == 1
     assert CHECK in capsys.readouterr().err

@@ -7,9 +7,10 @@ import pytest
 from selenium.webdriver.common.keys import Keys
 
 from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions
 from tests.helpers.ui.form_setup import ask, home, items, namespace
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import ERROR, WARNING
+from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
 from tests.helpers.ui.reader import Reader
 
 __all__ = ["home", "namespace"]  # Fixtures
@@ -73,6 +74,32 @@ def test_empty_values_remove_the_date_and_the_message_of_a_grant(site, granted) 
     stored = status(site, granted)
     assert stored["granted"] == {"metrics": GRANTED["metrics"], "budget": GRANTED["budget"]}
     assert "message" not in stored
+
+
+def test_deny_names_the_grant_that_it_revokes_and_a_later_approval_starts_afresh(site, granted, capsys) -> None:
+    for was_granted in (True, False):
+        assert site.plugin(ADMIN, "deny", f"{granted}/more", "--message=No") == 0
+        assert mentions(capsys.readouterr().out, "denied", "revoked", "cpu: 4") == was_granted
+
+    assert site.plugin(ADMIN, "approve", f"{granted}/more", "--yes") == 0
+
+    stored = status(site, granted)
+    assert stored["granted"]["metrics"] == {"cpu": "8", "gpu": "2", "memory": "64Gi"}
+    assert "message" not in stored
+
+
+@pytest.mark.parametrize(("amount", "is_lower"), [("6", False), ("2", True)])
+def test_the_form_keeps_the_rest_of_a_grant_and_says_what_changes(site, granted, amount: str, is_lower: bool) -> None:
+    page = Reader(site.url, ADMIN, f"/requests/{granted}/more")
+    page.fill({"CPUs": amount})
+    page.press("Approve")
+    effects = " ".join(page.texts(EFFECT))
+    page.press("Confirm")
+
+    stored = status(site, granted)
+    assert (stored["granted"], stored.get("message")) == (GRANTED | {"metrics": {"cpu": amount}}, MESSAGE)
+    assert mentions(effects, "4 more CPUs", f"{amount} more CPUs")
+    assert mentions(effects, "lower limit") == is_lower
 
 
 @pytest.mark.parametrize("other", [{"verdict": "Deny"}, {"verdict": "Grant", "metrics": {"cpu": "1"}}])

@@ -9,10 +9,11 @@ from aiohttp import web
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.quotas.budget import budget_metrics
-from apis.garden.v1beta1.quotas.quotadecision import GRANT
+from apis.garden.v1beta1.quotas.quotadecision import GRANT, granted_terms
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.types.quantity import nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, new_object, path_of
@@ -20,6 +21,7 @@ from quotaapi.console.model.grant_effects import companions, increases, more_tex
 from quotaapi.console.model.headroom import headroom_by_binding, quota_to_request
 from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable, is_shared
 from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.display import with_end
 from quotaapi.console.text.names import metric_word, quota_name_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.fitting import lacking
@@ -175,15 +177,28 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, vers
         warnings = confirming.warnings(await visit.call("PUT", path, decision, query=confirming.DRY_RUN))
         effects = [] if fingerprint(warnings) == visit.form.get("warningsShown") else warnings
         if is_granted(request):
-            action = "replaces" if decision["decision"] == GRANT else "takes back"
-            effects += [
-                f"This {action} what {visit.namespace} was granted: {more_text(_offered(request))}.",
-                "New workloads must fit the lower limit.",
-            ]
+            effects += _effects_on_grant(visit.namespace, request, decision)
         if effects:
             return effects
     await visit.call("PUT", path, decision)
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
+
+
+def _effects_on_grant(namespace: str, request: RawQuotaRequest, decision: Object) -> list[str]:
+    """Describes what a decision does to the request's existing grant."""
+    old = _offered(request)
+    new = granted_terms(decision, request) if decision["decision"] == GRANT else {}
+    action = "replaces" if new else "takes back"
+    effects = [f"This {action} what {namespace} was granted: {with_end(more_text(old), old)}."]
+    if new:
+        effects.append(f"The new grant is {with_end(more_text(new), new)}.")
+    if any(
+        nanos_of(dict_at(new, *path).get(metric, "0")) < nanos_of(amount)
+        for path in (("metrics",), ("budget", "metrics"))
+        for metric, amount in dict_at(old, *path).items()
+    ):
+        effects.append("New workloads must fit the lower limit.")
+    return effects
 
 
 async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[str]:
