@@ -162,3 +162,17 @@ def test_an_edit_before_take_back_does_not_keep_the_grant(site, granted) -> None
     page.press("Confirm")
 
     assert status(site, granted)["phase"] == "Denied"
+
+
+def test_a_size_without_a_suffix_gets_a_warning_before_it_is_granted(site, pending, monkeypatch, capsys) -> None:
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(readline=lambda: "n\n"))
+    for flag in ("--metric", "--budget"):
+        assert site.plugin(ADMIN, "approve", f"{pending}/more", flag, "memory=32") == 1
+        assert mentions(capsys.readouterr().err, 32, "suffix")
+
+    page = Reader(site.url, ADMIN, f"/requests/{pending}/more")
+    page.fill({"memory": "32"})
+    page.press("Approve")
+
+    page.shows(EFFECT, 32, "suffix")
+    assert status(site, pending)["phase"] == "Pending"

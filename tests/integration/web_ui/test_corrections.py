@@ -180,3 +180,12 @@ def test_a_month_that_has_only_a_credit_is_shown_with_a_negative_total(tmp_path:
         november = Reader(site.url, ADMIN, "/bill?month=2090-11")
         assert november.rows()[-1]["Cost"] == "720.00"
         november.shows("#later", "-500.00")
+
+
+@pytest.mark.parametrize(("amount", "warns"), [("8", True), ("-8", True), ("-8Gi", False)])
+def test_a_size_without_a_suffix_gets_a_warning(site, capsys, amount: str, warns: bool) -> None:
+    flags = ("-n", "vision", "--date=2090-12-02", f"--metric=requests.memory={amount}", "--reason=x", "--dry-run")
+
+    assert site.plugin(ADMIN, "correct", *flags) == 0
+
+    assert mentions(capsys.readouterr().err, "requests.memory", "suffix") == warns

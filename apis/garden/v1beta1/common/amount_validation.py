@@ -47,5 +47,5 @@ def size_errors(path: str, value: Any) -> Iterator[FieldError]:
 
 def size_warnings(path: str, value: Any) -> Iterator[str]:
     nanos = parsed_nanos(value)
-    if nanos is not None and NANOS <= nanos < FEWEST_BYTES * NANOS:
+    if nanos is not None and NANOS <= abs(nanos) < FEWEST_BYTES * NANOS:
         yield f"{path}: {value} is less than 1Mi; did you forget a suffix such as Gi?"

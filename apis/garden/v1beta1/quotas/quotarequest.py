@@ -127,8 +127,11 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:
-    asked, before = (dict_at(request, "spec", "metrics") for request in (new, old))
-    return list(amount_warnings("spec.metrics", asked, before))
+    warnings: list[str] = []
+    for terms in (("spec",), ("status", "granted")):
+        for path in ((*terms, "metrics"), (*terms, "budget", "metrics")):
+            warnings += amount_warnings(".".join(path), dict_at(new, *path), dict_at(old, *path))
+    return warnings
 
 
 def unlimited_errors(terms: Object, quota: Object) -> Iterator[FieldError]:

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from datetime import date, timedelta
 from typing import Final
 
+from apis.garden.v1beta1.common.amount_validation import amount_warnings
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.fields import MAX_METRICS, metric_name_errors, quota_reference
 from apis.garden.v1beta1.common.metric_names import canonical_metric
@@ -160,6 +161,10 @@ def _rules(correction: Object, _old: Object | None) -> Iterator[FieldError]:
             yield field_errors.invalid(f"spec.metrics[{name}]", amount, detail)
 
 
+def _warnings(new: Object, old: Object | None) -> list[str]:
+    return list(amount_warnings("spec.metrics", dict_at(new, "spec", "metrics"), dict_at(old, "spec", "metrics")))
+
+
 def _amounts_cell(correction: Object, _header: Header) -> str:
     amounts = sorted(dict_at(correction, "spec", "metrics").items())
     return ", ".join(
@@ -199,6 +204,7 @@ CORRECTION = Resource(
     server_status=frozenset(_STATUS.fields),
     initial_status=lambda creator, _created: {"createdBy": creator},
     rules=bounded(_rules),
+    warnings=_warnings,
     selectable_fields={
         "spec.namespace": lambda obj: text_at(obj, "spec", "namespace"),
         "spec.date": lambda obj: text_at(obj, "spec", "date"),
