@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, Final, Literal
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
-from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.common.metric_names import canonical_name, is_gpu
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.correction import DATE_FORMS, days_of
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_NAMESPACE, Groupings
@@ -110,6 +110,10 @@ def _repeated_amount(options: argparse.Namespace) -> str:
         counts = Counter(canonical_name(metric) for metric, _ in getattr(options, flag, ()))
         if repeated := [metric for metric, count in counts.items() if count > 1]:
             return f"--{flag} names {repeated[0]} more than once: give one amount for each metric"
+        # Unlike the other commands, `correct` has no quota that could tell whether these are the same metric.
+        short_gpus = [metric for metric in counts if is_gpu(metric) and not metric.startswith("requests.")]
+        if options.command == "correct" and "gpu" in counts and short_gpus:
+            return f"--{flag} names GPUs more than once: use the bill's names, such as requests.{short_gpus[0]}"
     return ""
 
 
@@ -264,6 +268,7 @@ def _add_correction_flags(correct: CommandParser) -> None:
         "--quota",
         dest="budget_quotas",
         action="append",
+        type=_quota_or_none,
         metavar=QUOTA,
         help="a quota whose budget to correct, or 'none' for no budget; can be repeated; "
         "defaults to the namespace's quotas on --date",
@@ -366,8 +371,8 @@ def _amount(text: str) -> tuple[str, str]:
 
 
 def _name(text: str) -> tuple[str, str]:
-    namespace, _, name = text.rpartition("/")
-    if not name:
+    namespace, slash, name = text.rpartition("/")
+    if not name or (slash and not namespace):
         raise argparse.ArgumentTypeError(f"{text!r} is neither NAME nor NAMESPACE/NAME")
     return namespace, name
 
@@ -384,3 +389,7 @@ def _quota(text: str) -> QuotaRef:
     if not (namespace and name):
         raise argparse.ArgumentTypeError(f"{text!r} is not {QUOTA}, as `kubectl quota` prints it")
     return QuotaRef(namespace, name)
+
+
+def _quota_or_none(text: str) -> str:
+    return text if text == "none" else str(_quota(text))

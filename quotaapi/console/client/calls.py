@@ -40,6 +40,10 @@ class ConsoleError(Refused):
         return cls(f"{field}: {message}", 422, [{"field": field, "message": message}])
 
 
+class UsageError(ConsoleError):
+    """A mistake in the plugin's flags that only becomes apparent after it has read from the server."""
+
+
 class WriteUnconfirmed(ConsoleError):
     """Raised when the response to a create, update or delete is lost, so the change may or may not be stored.
 

@@ -176,3 +176,18 @@ def test_a_size_without_a_suffix_gets_a_warning_before_it_is_granted(site, pendi
 
     page.shows(EFFECT, 32, "suffix")
     assert status(site, pending)["phase"] == "Pending"
+
+
+@pytest.mark.parametrize("command", ["request other --reason=x", "approve more --yes"])
+def test_two_names_for_one_metric_are_a_usage_error(site, home, namespace, command: str, capsys) -> None:
+    gpus = {"requests.nvidia.com/gpu": "8"}
+    spec = {"metrics": {"gpu": None, **gpus}, "budget": {"metrics": gpus}}
+    site.api("PATCH", f"namespaces/{home}/quotas/share", {"spec": spec}).raise_for_status()
+    ask(site, namespace, home, metrics=gpus, budget={"metrics": gpus})
+    arguments = (*command.split(), "-n", namespace, f"--quota={home}/share")
+
+    for flag, name in (("--metric", "nvidia.com/gpu"), ("--budget", "requests.nvidia.com/gpu")):
+        assert site.plugin(ADMIN, *arguments, flag, "gpu=1", flag, f"{name}=8") == 2
+        assert mentions(capsys.readouterr().err, flag, "requests.nvidia.com/gpu")
+
+    assert status(site, namespace)["phase"] == "Pending"

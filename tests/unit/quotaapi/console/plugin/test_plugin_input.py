@@ -33,6 +33,27 @@ def test_the_namespace_before_a_name_replaces_that_of_the_flags(command: str) ->
     assert (options.namespace, options.name) == ("blue", "gpus")
 
 
+@pytest.mark.parametrize("name", ["/more", "lab/", "/"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "show",
+        "extend",
+        "approve",
+        "deny",
+        "request --metric=gpu=1 --reason=x",
+        "why",
+        "top --quota",
+        "correct --undo=a --reason=x --quota",
+    ],
+)
+def test_a_name_with_an_empty_half_is_a_usage_error(line: str, name: str, capsys) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        parse([*line.split(), name])
+
+    assert repr(name) in capsys.readouterr().err
+
+
 @pytest.mark.parametrize("text", ["2027-03-31", "2027-03-31 08:30 UTC"])
 def test_a_time_is_read_as_it_is_printed(text: str) -> None:
     assert time_words(parse_time(text)) == text
@@ -217,6 +238,7 @@ def test_a_request_accepts_the_short_names_that_tables_print(word, limited, mean
         "request more --reason=x --metric=gpu=1 --quota=a/b --quota=a/c",
         "request more --reason=x --metric=gpu=1 --metric=gpu=2",
         "approve more --budget=cost=1 --budget=cost=2",
+        "correct -n a --reason=x --date=2026-11 --metric=gpu=1 --metric=nvidia.com/gpu=8",
         "correct --reason=x --undo=a --undo=b",
         "correct -n a --reason=x --metric=cost=1 --date=2026-11-01 --date=2026-11-02",
     ],
