@@ -254,7 +254,8 @@ def _add_correction_flags(correct: CommandParser) -> None:
         action="append",
         type=_amount,
         metavar=AMOUNT,
-        help="the spending to add: cost=-50 credits 50, and gpu=-8 credits 8 GPU hours; can be repeated",
+        help="the spending to add: cost=-50 credits 50, and requests.nvidia.com/gpu=-8 credits 8 GPU hours; "
+        "can be repeated",
     )
     add("--reason", required=True, metavar="TEXT", help="the reason, which appears on the bill")
     add(

@@ -66,7 +66,7 @@ EXAMPLES: Final = {
         "-n vision --date 2026-11 --metric cost=-120 --reason 'Wrong price'": (
             "Credit a namespace with 120 of your currency"
         ),
-        "-n vision --date 2026-11-09 --metric gpu=-8 --reason 'Broken node' --dry-run": (
+        "-n vision --date 2026-11-09 --metric requests.nvidia.com/gpu=-8 --reason 'Broken node' --dry-run": (
             "Preview a credit of 8 GPU hours"
         ),
         "--undo broken-node --reason 'Wrong team'": "Reverse a correction",
