@@ -125,7 +125,7 @@ def test_a_grant_that_the_page_did_not_show_is_not_withdrawn(site, pending) -> N
 
     assert page.status == 409
     assert status(site, pending)["granted"]["metrics"] == {"cpu": "4"}
-    page.shows(WARNING, "cpu", 4)
+    page.shows(WARNING, "4 more CPUs")
     page.press("Withdraw the request")
     assert not items(site, pending, "quotarequests")
 
