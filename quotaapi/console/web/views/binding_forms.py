@@ -70,6 +70,10 @@ class OwnedAccounts:
         named = Counter(name for binding in own for name in self.totals_in(binding))
         return self.totals[named.most_common(1)[0][0]] if named else None
 
+    def total_for(self, secret: str) -> RawQuota | None:
+        """Returns the total that a new binding to an account gets, or None if the account has none."""
+        return self.total_of(secret) if secret in self.in_use else self.spare_total
+
     def totals_in(self, binding: Object) -> list[str]:
         own = set(map(QuotaRef.to, self.totals.values()))
         return [key.name for key in quotas_of(binding) if key in own]
@@ -119,7 +123,7 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
         accounts=known,
         namespaces=sorted(await pickers.namespaces(visit) or ()),
         effects=effects,
-        confirmation=_confirmation(visit),
+        confirmation=_confirmation(visit, known),
     )
 
 
@@ -135,9 +139,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
     secret = name_in(visit.form, "secretRef.name")
     namespace, name = QuotaRef.to(quota)
     wants_total = visit.form.get("total") and quota["spec"]["scope"] != Scope.SECRET
-    # The form for a new quota couldn't show the spare total, because it didn't know the namespace yet.
-    spare = known.spare_total if visit.name and secret not in known.in_use else None
-    total = (known.total_of(secret) or spare) if wants_total else None
+    total = known.total_for(secret) if wants_total else None
 
     def lacking(binding: Object) -> list[RawQuota]:
         wanted = [quota, total] if total and not known.totals_in(binding) else [quota]
@@ -148,10 +150,9 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
         binding for binding in found if secret_of(binding) == (namespace, secret) and not is_terminating(binding)
     ]
     changes = [(binding, added) for binding in existing if (added := lacking(binding))]
-    if changes and visit.form.get("confirm") != _confirmation(visit):
-        return [text for binding, added in changes for text in await _effects(visit, binding, added)]
-    for binding, added in changes:
-        await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, added)])
+    has_total = existing and all(map(known.totals_in, existing))
+    doubts = _doubts_about_total(visit, known, secret) if wants_total and not has_total else []
+    must_confirm = (changes or doubts) and visit.form.get("confirm") != _confirmation(visit, known)
     if not existing:
         taken = any(other["metadata"]["name"] == secret for other in found)
         binding = new_object(
@@ -160,12 +161,43 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
             secretRef={"namespace": namespace, "name": secret},
             quotas=[{"namespace": namespace, "name": QuotaRef.to(wanted_quota).name} for wanted_quota in lacking({})],
         )
-        await visit.call("POST", path_of("secretbindings", target_namespace), binding)
+        query = confirming.DRY_RUN if must_confirm else {}
+        await visit.call("POST", path_of("secretbindings", target_namespace), binding, query=query)
+    if must_confirm:
+        return doubts + [text for binding, added in changes for text in await _effects(visit, binding, added)]
+    for binding, added in changes:
+        await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, added)])
     raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done=bound")
 
 
-def _confirmation(visit: Visit) -> str:
-    return fingerprint([visit.form.get(name) for name in ("bindToNamespace", "secretRef.name", "total")])
+def _doubts_about_total(visit: Visit, known: OwnedAccounts, secret: str) -> list[str]:
+    """Returns what the user must confirm if the checkbox for the account's total may not do what they expect."""
+    total = known.total_for(secret)
+    if total is None:
+        if not known.totals:
+            return []
+        candidates = " or ".join(map(full_name, known.totals.values()))
+        return [
+            f"No binding of this account has a total yet, so the namespace won't count against {candidates}. "
+            "To change that, open the right total afterwards, and bind it to the namespace too."
+        ]
+    own = (binding for binding in known.bindings if secret_of(binding)[1] == secret)
+    used = sorted({full_name(known.totals[name]) for binding in own for name in known.totals_in(binding)})
+    if len(used) > 1:
+        return [
+            f"The bindings of this account have different totals: {', '.join(used)}. "
+            f"The namespace will count against {full_name(total)}."
+        ]
+    # The spare total is only a guess, and the form for a new quota can't show it until it knows the namespace.
+    if not used and visit.form.get("spareTotal") != full_name(total):
+        return [f"The namespace will also count against {full_name(total)}, as the account's total."]
+    return []
+
+
+def _confirmation(visit: Visit, known: OwnedAccounts) -> str:
+    fields = [visit.form.get(name) for name in ("bindToNamespace", "secretRef.name", "total")]
+    total = known.total_for(visit.form.get("secretRef.name", ""))
+    return fingerprint([*fields, total and full_name(total)])
 
 
 async def _effects(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> list[str]:
