@@ -1,12 +1,19 @@
 """A form stores what it shows, keeps what the user didn't touch, and writes nothing in a preview."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+
 import pytest
 
-from tests.helpers.objects.builders import a_binding, a_quota
+from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
+from tests.helpers.clients.api import Object
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota
 from tests.helpers.ui.form_setup import home, items
 from tests.helpers.ui.installation import ADMIN, Installation
 from tests.helpers.ui.notices import EFFECT
 from tests.helpers.ui.reader import Reader
+from tests.helpers.waiting import wait_until
 
 __all__ = ["home"]  # Fixtures
 
@@ -70,3 +77,65 @@ def test_a_confirmation_does_not_cover_a_total_that_was_created_afterwards(site,
 
     page.shows(EFFECT, f"{home}/old", f"{home}/share", f"{home}/first")
     assert [binding.get("quotas", []) for binding in items(site, home, "crosssecretbindings")] == [[]]
+
+
+CPU = {"metric": "requests.cpu", "perHour": "0.04"}
+HIDDEN = CPU | {"perHour": "0.08", "nodeLabels": {"zone": "a"}}
+PODS = {"metric": "pods", "perHour": "1"}
+
+
+@contextmanager
+def price_form(site: Installation, *prices: Object) -> Iterator[Reader]:
+    site.have(a_meter(prices=list(prices), namespaceSelector={"matchLabels": {"metered": "yes"}}))
+    try:
+        yield Reader(site.url, ADMIN, "/meters/pods/prices")
+    finally:
+        site.api("DELETE", "meters/pods").raise_for_status()
+        wait_until(lambda: site.api("GET", "meters/pods").status_code == 404)
+
+
+def stored_meter(site: Installation) -> Object:
+    meter: Object = site.api("GET", "meters/pods").json()
+    return meter
+
+
+def test_prices_keep_their_order_and_only_a_new_row_moves_to_where_it_applies(site) -> None:
+    with price_form(site, CPU, PODS, HIDDEN, CPU) as page:
+        page.fill({"Metric 5": "requests.cpu", "Price per hour 5": "0.04", "Node labels 5": "zone=b"})
+
+        page.press("Save")
+        page.press("Save these prices")
+
+        assert stored_meter(site)["spec"]["prices"] == [CPU | {"nodeLabels": {"zone": "b"}}, CPU, PODS, HIDDEN, CPU]
+
+
+def test_removing_the_last_price_does_not_bring_a_hidden_one_into_effect(site) -> None:
+    with price_form(site, CPU, HIDDEN, CPU) as page:
+        page.fill({"Remove 3": "on"})
+
+        page.press("Save")
+
+        assert page.status == 422
+        assert mentions(page.error_at("Node labels 2"), "other nodes")
+
+
+def test_a_steep_price_that_was_confirmed_earlier_is_previewed_in_full_without_a_write(site, home) -> None:
+    pod = {"cluster": "east", "resource": "pods", "name": "web"}
+    amounts = {"requests.cpu": "100", "cost": "4"}
+    with price_form(site, CPU) as page:
+        site.have(a_claim("web", amounts, namespace=home, binding=None, objectRef=pod))
+        running = {"status": {"running": amounts}}
+        site.api("PATCH", f"namespaces/{home}/quotaclaims/web/status", running).raise_for_status()
+        annotations = {PRICE_CONFIRMATION: "requests.cpu=7"}
+        before = site.api("PATCH", "meters/pods", {"metadata": {"annotations": annotations}}).json()
+        page.fill({"Price per hour 1": "7"})
+
+        for button in ("Preview", "Save"):
+            page.press(button)
+            assert stored_meter(site)["metadata"].get("annotations") == annotations
+            assert stored_meter(site)["spec"] == before["spec"]
+            page.shows(EFFECT, "4.00", "700.00")
+        page.press("Save these prices")
+
+        assert stored_meter(site)["spec"]["prices"] == [CPU | {"perHour": "7"}]
+        site.api("DELETE", f"namespaces/{home}/quotaclaims/web").raise_for_status()

@@ -4,7 +4,7 @@ A row maps field names, which are the same as in `spec.prices`, to the text that
 """
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from typing import Final
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
@@ -48,25 +48,34 @@ def labels_text(price: ReadOnlyObject) -> str:
     return ", ".join(f"{key}={value}" for key, value in dict_at(price, "nodeLabels").items())
 
 
-def posted_rows(form: Mapping[str, str]) -> list[PriceRow]:
+def posted_rows(form: Mapping[str, str], meter: RawMeter) -> list[PriceRow]:
     """Returns the price rows in a submitted form, in the order in which they will be stored.
 
-    Rows that the user removed are left out, and rows without a price come last. Among the rows for one
-    metric, the one without node labels or a cluster comes last. This matters because the first matching price
-    applies, so that row would hide the rows after it.
+    Rows that the user removed are left out, and rows without a price come last. The others keep their order,
+    because the first matching price applies. The exception is a new row for certain nodes or a cluster at the
+    end of a metric's rows. It moves in front of the metric's general price, which would otherwise hide it.
     """
     found: dict[int, dict[str, str]] = {}
     for name, text in form.items():
         if text and (field := _FIELD.fullmatch(name)):
             found.setdefault(int(field[1]), {})[field[2]] = text
     rows = [row for _, row in sorted(found.items()) if "remove" not in row]
-    metrics = [canonical_name(row.get("metric", "")) for row in rows]
+    priced = [row for row in rows if "perHour" in row]
+    targets = [_target(row) for row in priced]
+    stored = {_target(row) for row in stored_rows(meter)}
 
-    def place(row: PriceRow) -> tuple[bool, int, bool]:
-        first = metrics.index(canonical_name(row.get("metric", "")))
-        return "perHour" not in row, first, row.keys().isdisjoint(("nodeLabels", "cluster"))
+    def place(index: int) -> tuple[int, bool]:
+        general = _target({"metric": priced[index].get("metric", "")})
+        moves = targets[index] not in stored and general in targets and general not in targets[index:]
+        return (targets.index(general), False) if moves else (index, True)
 
-    return sorted(rows, key=place)
+    ordered = [priced[index] for index in sorted(range(len(priced)), key=place)]
+    return [*ordered, *(row for row in rows if "perHour" not in row)]
+
+
+def _target(row: PriceRow) -> tuple[str, str, str]:
+    """Returns what a price applies to: its metric, node labels and cluster."""
+    return canonical_name(row.get("metric", "")), row.get("nodeLabels", ""), row.get("cluster", "")
 
 
 def price_form(rows: Sequence[PriceRow]) -> dict[str, str]:
@@ -102,6 +111,13 @@ def confirmation_of(price: Object) -> str:
     The server looks for this text in an annotation on the Meter.
     """
     return confirmation_entry(canonical_name(price["metric"]), price_text(price))
+
+
+def respelled(price: Object, confirmed: Container[str]) -> Object:
+    """Returns the same price, with leading zeros if its confirmation would otherwise be among those in `confirmed`."""
+    while confirmation_of(price) in confirmed:
+        price = price | {"perHour": "0" + price["perHour"].removeprefix("+")}
+    return price
 
 
 def increase_text(price: Object, currency: str) -> str:

@@ -1,6 +1,6 @@
 """The list and detail views for Meters, and the form that edits their prices."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import cast
 
 from aiohttp import web
@@ -19,6 +19,7 @@ from quotaapi.console.web.models.price_fields import (
     posted_rows,
     price_form,
     prices_of,
+    respelled,
     stored_rows,
     unconfirmed_prices,
 )
@@ -27,6 +28,7 @@ from quotaapi.console.web.readers.enforcement import metered_clusters
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.kube.api_client import MERGE_PATCH
 from quotaapi.kube.errors import Invalid
+from quotaapi.kube.kube_api import KubeResponse
 
 
 async def index(visit: Visit) -> Screen:
@@ -55,7 +57,7 @@ async def prices(visit: Visit) -> Screen:
     await visit.require("patch", "meters", name=visit.name)
     meter = cast("RawMeter", await visit.named("meters"))
     effects = None
-    rows = posted_rows(visit.form) if visit.posted else stored_rows(meter)
+    rows = posted_rows(visit.form, meter) if visit.posted else stored_rows(meter)
     shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
     # Renumber the rows, so that the field paths in an API error match the form's fields.
     rest = {name: text for name, text in visit.form.items() if not name.startswith("spec.")}
@@ -91,40 +93,50 @@ async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> list
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
     if listed := prices_of(rows):
         spec["prices"] = listed
-    write = confirming.spec_writer(visit, "meters", meter["spec"], spec)
     steep: list[Object] = []
     try:
-        trial = await write(query=confirming.DRY_RUN)
+        trial = await _writer(visit, meter, spec, steep)(query=confirming.DRY_RUN)
     except Invalid as error:
         if not (steep := unconfirmed_prices(listed, error.causes)):
             raise
-        annotate = await _confirming_operation(visit, meter, steep)
-        write = confirming.spec_writer(visit, "meters", meter["spec"], spec, annotate)
-        trial = await write(query=confirming.DRY_RUN)
+        trial = await _steep_dry_run(visit, meter, spec, steep)
     effects = [increase_text(price, visit.currency) for price in steep]
     effects += confirming.warnings(trial)
     if confirming.goes_ahead(visit, effects):
-        await write()
+        # The server only accepts a confirmation that is added in the same update as the price.
+        if not confirmed_entries(meter).isdisjoint(map(confirmation_of, steep)):
+            removal = {"metadata": {"annotations": {PRICE_CONFIRMATION: None}}}
+            await visit.call("PATCH", path_of("meters", name=visit.name), removal, content_type=MERGE_PATCH)
+        await _writer(visit, meter, spec, steep)()
         page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
         raise web.HTTPSeeOther(f"{page}?done=priced")
     return effects
 
 
-async def _confirming_operation(visit: Visit, meter: RawMeter, steep: Sequence[Object]) -> Object:
-    """Returns a JSON patch operation that annotates the Meter to confirm the price increases in `steep`.
+async def _steep_dry_run(visit: Visit, meter: RawMeter, spec: Object, steep: Sequence[Object]) -> KubeResponse:
+    """Sends `spec` as a dry run that confirms the price increases in `steep`.
 
-    The server only accepts a confirmation that is added in the same update as the price. If the annotation
-    already lists one of these prices from an earlier update, this function first removes the annotation, in a
-    separate API request.
+    If the Meter's annotation still lists one of these prices from an earlier update, the server refuses it
+    until the annotation has been removed. A preview must not do that, so it spells such a price differently.
     """
-    annotations = dict_at(meter, "metadata", "annotations")
-    entries = sorted({confirmation_of(price) for price in steep})
-    if not confirmed_entries(meter).isdisjoint(entries):
-        removal = {"metadata": {"annotations": {PRICE_CONFIRMATION: None}}}
-        path = path_of("meters", name=visit.name)
-        await visit.call("PATCH", path, removal, content_type=MERGE_PATCH)
-    value = ",".join(entries)
-    if annotations.keys() - {PRICE_CONFIRMATION}:
+    earlier = confirmed_entries(meter)
+    spec = spec | {"prices": [respelled(price, earlier) if price in steep else price for price in spec["prices"]]}
+    write = _writer(visit, meter, spec, [respelled(price, earlier) for price in steep])
+    return await write(query=confirming.DRY_RUN)
+
+
+def _writer(
+    visit: Visit, meter: RawMeter, spec: Object, steep: Sequence[Object]
+) -> Callable[..., Awaitable[KubeResponse]]:
+    """Returns a function that sets the Meter's spec, and confirms the price increases in `steep`."""
+    annotate = [_confirming_operation(meter, steep)] if steep else []
+    return confirming.spec_writer(visit, "meters", meter["spec"], spec, *annotate)
+
+
+def _confirming_operation(meter: RawMeter, steep: Sequence[Object]) -> Object:
+    """Returns a JSON patch operation that annotates the Meter to confirm the price increases in `steep`."""
+    value = ",".join(sorted({confirmation_of(price) for price in steep}))
+    if dict_at(meter, "metadata", "annotations").keys() - {PRICE_CONFIRMATION}:
         path = "/metadata/annotations/" + PRICE_CONFIRMATION.replace("/", "~1")
         return {"op": "add", "path": path, "value": value}
     return {"op": "add", "path": "/metadata/annotations", "value": {PRICE_CONFIRMATION: value}}
