@@ -139,3 +139,32 @@ def test_a_steep_price_that_was_confirmed_earlier_is_previewed_in_full_without_a
 
         assert stored_meter(site)["spec"]["prices"] == [CPU | {"perHour": "7"}]
         site.api("DELETE", f"namespaces/{home}/quotaclaims/web").raise_for_status()
+
+
+@pytest.mark.parametrize("text", ["Sam\nsam@example.com\n", "\nSam\r\nRoom 4", " Sam "])
+def test_saving_a_quota_keeps_the_lines_and_spaces_of_its_addresses(site, browser, home, text) -> None:
+    quota = a_quota(namespace=home)
+    quota["spec"] |= {"contact": text, "notify": text}
+    site.have(quota)
+    browser.open(f"{site.url}/quotas/{home}/quota/edit", ADMIN)
+
+    browser.fill({"cpu": "30"})
+    browser.press("Save")
+
+    (saved,) = items(site, home, "quotas")
+    assert saved["spec"] == quota["spec"] | {"metrics": {"cpu": "30"}}
+
+
+def test_a_limit_in_a_field_that_came_from_the_parent_stays_when_the_parent_is_cleared(site, home) -> None:
+    seats = "example.com/seats"
+    site.have(a_quota(name="parent", namespace=home, scope="shared", metrics={seats: "9"}, selects={"team": home}))
+    page = Reader(site.url, ADMIN, f"/quotas/new?parent={home}/parent")
+    page.fill({"Name": "team", "Namespace": home, "Labels of the namespaces": f"team={home}", "pods": "5"})
+
+    page.fill({seats: "3", "Parent quota": ""})
+    page.press("Continue")
+    assert page.control(seats).get("value") == "3"
+    page.press("Create this quota")
+
+    spec = site.api("GET", f"namespaces/{home}/quotas/team").json()["spec"]
+    assert (spec["metrics"], spec.get("parentRef")) == ({"pods": "5", seats: "3"}, None)

@@ -32,6 +32,7 @@ from quotaapi.console.web.models.form_fields import (
     MORE_METRICS,
     PARENT,
     TEAM_METRICS,
+    filled_limits,
     metric_hints,
     name_in,
     parent_in,
@@ -154,12 +155,14 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
     offers = await pickers.offers(visit)
     namespaces = await pickers.namespaces(visit) or {}
     classes = {volume["class"] for offer in offers.values() for volume in offer["volumeTypes"]}
-    hints = metric_hints(stored.get("metrics", ()), classes or {"standard", "premium"})
+    # A field that is filled in must stay, even if the parent or the CloudProfile that it came from is gone.
+    limited = [*stored.get("metrics", ()), *filled_limits(visit.form)]
+    hints = metric_hints(limited, classes or {"standard", "premium"})
     parent = parent_in(visit.form) if PARENT in visit.form else parent_of({"spec": stored})
     tree = await read_tree(visit, parent) if parent else None
     parent_limits = tree.root.limits if tree else ()
     if selects:
-        named = {*stored.get("metrics", ()), *(limit.metric for limit in parent_limits if not limit.period)}
+        named = {*limited, *(limit.metric for limit in parent_limits if not limit.period)}
         hints = {metric: "" for metric in sorted(named) if metric not in TEAM_METRICS} | TEAM_METRICS
     may_bind = not (visit.name or selects) and await visit.may("create", "secretbindings")
     namespace = visit.form.get("metadata.namespace", "")
