@@ -6,6 +6,7 @@ from contextlib import contextmanager
 import pytest
 
 from apis.garden.v1beta1.common.price_confirmation import PRICE_CONFIRMATION
+from apis.meta.clock import utc_now
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota
@@ -168,3 +169,64 @@ def test_a_limit_in_a_field_that_came_from_the_parent_stays_when_the_parent_is_c
 
     spec = site.api("GET", f"namespaces/{home}/quotas/team").json()["spec"]
     assert (spec["metrics"], spec.get("parentRef")) == ({"pods": "5", seats: "3"}, None)
+
+
+def have_budget(site: Installation, home: str, when_spent: str, action: str = "Deny") -> None:
+    quota = a_quota(namespace=home, scope="shared", metrics={"cost": "5"}, selects={"team": home})
+    budget = {"metrics": {"cost": "100"}, "period": "Once", "whenSpent": when_spent}
+    quota["spec"] |= {"budget": budget, "action": action}
+    site.have(quota)
+
+
+def review_charge(site: Installation, home: str, amount: str) -> Reader:
+    page = Reader(site.url, ADMIN, f"/bill/correction?namespace={home}&date={utc_now():%Y-%m-%d}")
+    page.fill({"Type": "charge", "Amount": amount, "Reason": "A gap", "Budgets to change": f"{home}/quota"})
+    page.press("Review the correction")
+    return page
+
+
+def run_charge(site: Installation, home: str, amount: str, *flags: str) -> int:
+    charge = (f"--date={utc_now():%Y-%m-%d}", f"--metric=cost={amount}", "--reason=A gap", f"--quota={home}/quota")
+    return site.plugin(ADMIN, "correct", "-n", home, *charge, *flags)
+
+
+@pytest.mark.parametrize(
+    ("when_spent", "action", "amount", "stops"),
+    [
+        ("Expire", "Deny", "100", ["clusters"]),
+        ("Evict", "Deny", "150", ["pods"]),
+        ("Evict", "Deny", "99", []),
+        ("Evict", "Warn", "150", []),
+        ("Deny", "Deny", "150", []),
+    ],
+)
+def test_the_preview_of_a_correction_says_what_it_stops(site, home, capsys, when_spent, action, amount, stops) -> None:
+    have_budget(site, home, when_spent, action)
+
+    page = review_charge(site, home, amount)
+    assert run_charge(site, home, amount, "--dry-run") == 0
+
+    for text in (page.text("budgets"), capsys.readouterr().err):
+        assert [noun for noun in ("clusters", "pods") if mentions(text, f"{home}/quota", noun)] == stops
+
+
+def test_a_correction_is_not_created_if_it_would_stop_more_than_its_preview_said(site, home, monkeypatch) -> None:
+    def agree_after_a_change(_question: str) -> bool:
+        evict = {"spec": {"budget": {"whenSpent": "Evict"}}}
+        site.api("PATCH", f"namespaces/{home}/quotas/quota", evict).raise_for_status()
+        return True
+
+    def corrections() -> list[Object]:
+        return [item for item in site.api("GET", "corrections").json()["items"] if item["spec"]["namespace"] == home]
+
+    have_budget(site, home, "Deny")
+    page = review_charge(site, home, "150")
+    monkeypatch.setattr("quotaapi.console.plugin.bill.correction.agrees", agree_after_a_change)
+
+    assert run_charge(site, home, "150") == 1
+    page.press("Add the correction")
+
+    assert corrections() == []
+    page.shows("#budgets li", f"{home}/quota", "evicted")
+    page.press("Add the correction")
+    assert len(corrections()) == 1

@@ -10,6 +10,7 @@ from quotaapi.console.plugin.bill.report import amount_text, metric_heading
 from quotaapi.console.plugin.output.view import Row, View, note
 from quotaapi.console.plugin.quota_requests.confirmation import agrees
 from quotaapi.console.plugin.session import Session
+from quotaapi.console.readers.spent_budgets import stop_warnings
 from quotaapi.kube.errors import AlreadyExists
 
 
@@ -23,15 +24,14 @@ async def correct(session: Session, view: View | None, correction: Object, *, dr
         trial = await corrections.preview(session.call, correction)
         previewed: Object = trial.body
         _show(view, effects_of(previewed))
-        for warning in trial.warnings:
+        stops = await stop_warnings(session, previewed)
+        for warning in (*stops, *trial.warnings):
             note(f"Warning: {warning}")
         if dry_run:
             view.remark("Nothing was stored, because this is a dry run.")
             return previewed
-        if ask and not agrees("Create this correction?"):
-            raise ConsoleError(
-                "Nothing was corrected. Answer y, or use --yes in a script. To change other budgets, use --quota."
-            )
+        if ask:
+            await _confirm(session, correction, stops)
         stored = await corrections.create(session.call, correction)
     except AlreadyExists as error:
         raise ConsoleError(await _why_it_exists(session, correction)) from error
@@ -41,6 +41,21 @@ async def correct(session: Session, view: View | None, correction: Object, *, dr
         _show(view, effects)
     view.remark(f"Created the correction {stored['metadata']['name']}, on the bill for {effects.booking_date}.")
     return stored
+
+
+async def _confirm(session: Session, correction: Object, shown_stops: list[str]) -> None:
+    """Raises ConsoleError unless the user agrees, and the Correction still stops no more than they were told."""
+    if not agrees("Create this correction?"):
+        raise ConsoleError(
+            "Nothing was corrected. Answer y, or use --yes in a script. To change other budgets, use --quota."
+        )
+    trial = await corrections.preview(session.call, correction)
+    if new_stops := [text for text in await stop_warnings(session, trial.body) if text not in shown_stops]:
+        raise ConsoleError(
+            f"Nothing was corrected, because a budget has changed in the meantime. {' '.join(new_stops)} "
+            "To create the correction anyway, run the command again.",
+            409,
+        )
 
 
 async def _why_it_exists(session: Session, correction: Object) -> str:

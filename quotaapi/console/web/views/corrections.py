@@ -30,6 +30,7 @@ from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.model.bill_values import Bill, BillRow
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers.bills import BillQuery, read_bill
+from quotaapi.console.readers.spent_budgets import stop_warnings
 from quotaapi.console.web import confirming
 from quotaapi.console.web.models.columns import main_metrics
 from quotaapi.console.web.visit import Screen, Visit
@@ -69,6 +70,7 @@ async def create(visit: Visit) -> Screen:
         existing=_existing(bill) if bill and bill.namespace else [],
         metrics=main_metrics(bill.main_units, bill.restricted) if bill else [],
         effects=[corrections.effects_of(trial.body) for trial in trials],
+        stops=visit.form.get("more.stops", "").splitlines(),
         warnings=[warning for trial in trials for warning in confirming.warnings(trial)],
         confirmation=confirming.confirmation(visit),
     )
@@ -110,7 +112,7 @@ def _existing(bill: Bill) -> list[BillRow]:
 async def _specs(visit: Visit, bill: Bill | None) -> list[Object]:
     """Returns the spec of each Correction that the submitted form asks for. Raises KubeError."""
     form = visit.form
-    if form.get("spec.undoes") or form.get("more.direction") == "charge":
+    if not _is_credit(form):
         return [_spec(form, bill)]
     namespaces = [form.get("spec.namespace", "")]
     is_unbilled = bill is not None and not (bill.rows or bill.later_corrections)
@@ -189,7 +191,7 @@ async def _refund(visit: Visit, form: Mapping[str, str], bill: Bill | None) -> O
 
 async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
     """Returns dry runs to confirm. Once they are confirmed, creates the Corrections and redirects to the bill."""
-    is_confirmed = visit.form.get("confirm") == confirming.confirmation(visit)
+    is_confirmed = visit.form.get("confirm") == confirming.confirmation(visit) and not await _stops_more(visit)
     if not is_confirmed:
         visit.form["more.reviewed"] = codec.encode(await _specs(visit, bill)).decode()
     wanted = [corrections.new_correction(spec, token=visit.form["more.token"]) for spec in _reviewed(visit.form)]
@@ -206,10 +208,29 @@ async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
         except AlreadyExists:
             stored = await corrections.find(visit.call, correction["metadata"]["name"]) or correction
     if trials:
+        stops = [text for trial in trials for text in await stop_warnings(visit, trial.body)]
+        visit.form["more.stops"] = "\n".join(stops)
         return trials
     month = text_at(stored, "status", "bookingDate").rpartition("-")[0]
     scope = {"namespace": text_at(stored, "spec", "namespace")} if len(wanted) == 1 else {}
     raise web.HTTPSeeOther(f"/bill?{urlencode(scope | {'month': month, 'done': done})}")
+
+
+async def _stops_more(visit: Visit) -> bool:
+    """Reports whether the reviewed Correction would now stop workloads that the review didn't mention."""
+    if _is_credit(visit.form):
+        return False
+    correction = corrections.new_correction(_reviewed(visit.form)[0], token=visit.form["more.token"])
+    try:
+        trial = await corrections.preview(visit.call, correction)
+    except AlreadyExists:
+        return False
+    return not set(await stop_warnings(visit, trial.body)) <= set(visit.form.get("more.stops", "").splitlines())
+
+
+def _is_credit(form: Mapping[str, str]) -> bool:
+    """Reports whether the form is for a credit or a refund, rather than for a charge or an undo."""
+    return not form.get("spec.undoes") and form.get("more.direction") != "charge"
 
 
 def _reviewed(form: Mapping[str, str]) -> list[Object]:
