@@ -24,6 +24,7 @@ KUBECTL = """#!/bin/sh
 echo "$*" >>calls
 case "$*" in
 $FAILING) exit 1 ;;
+"config current-context") echo "${CONTEXT:-}" ;;
 *annotate*=true) touch annotated ;;
 *annotate*) rm annotated ;;
 *replacing-data*) [ ! -e annotated ] || echo true ;;
@@ -102,6 +103,21 @@ def test_the_latest_snapshot_is_the_newest_of_this_installation(script: Script, 
     assert "0d3h" in done.stdout
     assert (script.folder / latest).read_bytes() == SNAPSHOT
     assert script.has_called(STOP) is is_restored
+
+
+def test_every_call_names_the_context_that_was_printed(script: Script) -> None:
+    done = script.run("snapshot.db", CONTEXT="my hub")
+
+    assert done.returncode == 0
+    assert mentions(done.stdout, "my hub")
+    first, *others = (script.folder / "calls").read_text().splitlines()
+    assert first == "config current-context"
+    assert [call for call in others if "--context=my hub " not in call] == []
+
+
+def test_an_empty_namespace_does_not_mean_the_default(script: Script) -> None:
+    assert script.run("snapshot.db", "").returncode == 1
+    assert not script.has_called(STOP)
 
 
 @pytest.mark.parametrize("content", [DAMAGED, SNAPSHOT[:-512], b""], ids=["one wrong byte", "truncated", "empty"])
