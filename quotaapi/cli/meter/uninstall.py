@@ -29,28 +29,38 @@ async def uninstall(options: argparse.Namespace) -> None:
     async with AsyncExitStack() as stack:
         name = options.cluster
         uid = ""
+        other = ""
         # If only --cluster and --quota-kubeconfig are given, leave the default kubeconfig alone, because it
         # may point to an unrelated cluster.
         if options.kubeconfig or not (name and options.quota_kubeconfig):
-            name, uid = await _clear(options, await preflight.connect(stack, options.kubeconfig))
+            name, uid, other = await _clear(options, await preflight.connect(stack, options.kubeconfig))
         server = await preflight.connect(stack, options.quota_kubeconfig or options.kubeconfig)
-        print(f"claims of cluster {name} released: {await leave(server, name, uid)}")
+        released = await leave(server, name, uid)
+        print(f"claims of cluster {name} released: {released}")
+        if other and not released:
+            raise InstallationError(
+                f"nothing was removed, because the webhook belongs to cluster {other}, not to {name}. "
+                "Check --cluster and --kubeconfig"
+            )
 
 
-async def _clear(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str]:
-    """Removes the meter's objects from the cluster, and returns the cluster's name and uid.
+async def _clear(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str, str]:
+    """Removes the meter's objects from the cluster.
+
+    Returns the cluster's name, its uid, and the other cluster that `_remove_objects` has found.
 
     If the cluster doesn't respond, it might have been deleted. If the user has passed both `--cluster` and
     `--quota-kubeconfig`, this then only prints a notice. Otherwise, it raises InstallationError.
     """
     try:
-        return await _remove_objects(options, cluster), await preflight.cluster_uid(cluster)
+        name, other = await _remove_objects(options, cluster)
+        return name, await preflight.cluster_uid(cluster), other
     except KubeUnavailable as error:
         if not (options.cluster and options.quota_kubeconfig):
             hint = "if the cluster no longer exists, pass --cluster NAME and --quota-kubeconfig"
             raise InstallationError(f"{cluster.server} does not respond ({error}); {hint}") from error
         print(f"{cluster.server} does not respond; if it still exists, its webhook has not been removed")
-        return options.cluster, ""
+        return options.cluster, "", ""
 
 
 def _possible_objects(options: argparse.Namespace, cluster: KubeClient) -> dict[str, str]:
@@ -69,8 +79,13 @@ def _possible_objects(options: argparse.Namespace, cluster: KubeClient) -> dict[
     return paths
 
 
-async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> str:
+async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str]:
+    """Removes the objects that belong to the cluster, and returns its name.
+
+    If there was nothing to remove, it also returns the name of any other cluster whose webhook it has kept.
+    """
     name = options.cluster
+    other = ""
     removed = []
     for what, path in _possible_objects(options, cluster).items():
         try:
@@ -82,6 +97,8 @@ async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> s
         name = name or found
         if found and found != name:
             print(f"{what} kept: it belongs to cluster {found}")
+            if path.startswith(CONFIGURATIONS):
+                other = found
         elif found is not None:
             await remove(cluster, path)
             removed.append(path)
@@ -90,4 +107,4 @@ async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> s
         await asyncio.sleep(_REPAIR_SECONDS)
         if await installed_for(cluster, removed[0]) is not None:
             raise InstallationError(STILL_RUNNING)
-    return str(name or DEFAULT_NAME)
+    return str(name or DEFAULT_NAME), "" if removed else other

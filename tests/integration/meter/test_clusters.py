@@ -1,6 +1,7 @@
 """The life of a MeteredCluster, with a real meter: reporting, a rollout, a handover and retirement."""
 
 import asyncio
+import subprocess
 
 import pytest
 
@@ -140,6 +141,21 @@ async def test_only_the_owner_of_a_name_releases_its_claims_by_uninstalling(mete
         assert (done.returncode, await metered.used(team)) == (code, {"pods": pods}), done.stderr
 
     assert await status_of(metered) == {"clusterUID": own, "conditions": []}
+
+
+async def test_uninstalling_with_a_misspelled_name_fails_but_repeating_it_does_not(metered: MeteredCluster) -> None:
+    meter = await metered.start_meter()
+    await metered.enforce()
+    meter.kill9()
+
+    async def uninstall(name: str) -> subprocess.CompletedProcess[str]:
+        return await asyncio.to_thread(run_meter, "--uninstall", *meter.arguments, f"--cluster={name}")
+
+    misspelled = await uninstall("lokal")
+
+    assert misspelled.returncode == 1
+    assert mentions(misspelled.stderr, "lokal", "local", "--cluster")
+    assert [(await uninstall("local")).returncode for _ in range(2)] == [0, 0]
 
 
 @pytest.mark.usefixtures("verified")
