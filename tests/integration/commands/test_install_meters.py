@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from apis.meta.encoding.codec import encode
 from quotaapi.__main__ import main
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
@@ -35,6 +36,15 @@ def run_jobs(server: ServerProcess, values: Object, *names: str) -> list[int]:
     pods = (objects["Job", name]["spec"]["template"]["spec"] for name in names)
     kubeconfig = f"--kubeconfig={server.data_dir}/admin.kubeconfig"
     return [main([*pod["containers"][0]["args"], kubeconfig]) for pod in pods]
+
+
+def run_by_hand(server: ServerProcess, *arguments: str) -> int:
+    return main(["install-meters", *arguments, f"--kubeconfig={server.data_dir}/admin.kubeconfig"])
+
+
+def settings_of(server: ServerProcess) -> tuple[str, str, list[Object]]:
+    spec = server.request("GET", PODS).json()["spec"]
+    return spec["action"], spec["failurePolicy"], spec.get("prices", [])
 
 
 def edit(server: ServerProcess, **spec: object) -> None:
@@ -70,6 +80,53 @@ def test_helm_owns_the_values_that_it_sets_and_no_others(own_server: ServerProce
 
     assert upgrade() == ("Deny", [])
     assert own_server.request("GET", PODS).json()["spec"]["namespaceSelector"] == selector
+
+
+def test_a_run_by_hand_changes_only_what_it_names(own_server: ServerProcess) -> None:
+    values = {"builtIn": ["pods"], "failurePolicy": "Ignore", "prices": {"pods": cpu_price("1")}}
+    assert run_jobs(own_server, values, INSTALL) == [0]
+
+    def after(*flags: str) -> tuple[str, str, list[Object]]:
+        assert run_by_hand(own_server, "pods", *flags) == 0
+        return settings_of(own_server)
+
+    assert after("--action=Warn") == ("Warn", "Ignore", cpu_price("1"))
+    assert after() == ("Warn", "Ignore", cpu_price("1"))
+    assert after("--action=Deny", "--failure-policy=Fail", "--prices={}") == ("Deny", "Fail", cpu_price("1"))
+
+    steep = f"--prices={encode({'pods': cpu_price('50')}).decode()}"
+    assert run_by_hand(own_server, "pods", steep) == 1
+    assert after(steep, "--confirm-prices=requests.cpu=50") == ("Deny", "Fail", cpu_price("50"))
+    assert after('--prices={"pods": null}') == ("Deny", "Fail", [])
+
+
+def test_the_chart_keeps_the_settings_of_a_meter_that_was_created_by_hand(own_server: ServerProcess) -> None:
+    prices = f"--prices={encode({'pods': cpu_price('1')}).decode()}"
+    assert run_by_hand(own_server, "pods", "--action=Warn", "--failure-policy=Ignore", prices) == 0
+
+    assert run_jobs(own_server, {"builtIn": ["pods"]}, INSTALL) == [0]
+
+    assert settings_of(own_server) == ("Warn", "Ignore", cpu_price("1"))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "facts"),
+    [
+        (["pods", '--prices={"pdos": [{"metric": "requests.cpu", "perHour": "1"}]}'], ["--prices", "pdos", "pods"]),
+        (["pods", '--prices={"pdos": []}'], ["--prices", "pdos"]),
+        (["--action=Warn"], ["resource", "--metered-cluster"]),
+    ],
+)
+def test_settings_without_a_meter_are_a_usage_error(arguments: list[str], facts: list[str], capsys) -> None:
+    with pytest.raises(SystemExit) as ended:
+        main(["install-meters", *arguments, "--kubeconfig=absent"])
+
+    assert ended.value.code == 2
+    assert mentions(capsys.readouterr().err, *facts)
+
+
+def test_the_chart_may_have_no_prices_for_a_meter_that_it_leaves_out(own_server: ServerProcess) -> None:
+    assert run_jobs(own_server, {"builtIn": ["pods"], "prices": {"services": []}}, CHECK, INSTALL) == [0, 0]
 
 
 def test_wrong_prices_are_found_without_a_server(own_server: ServerProcess, capsys: pytest.CaptureFixture[str]) -> None:
