@@ -1,6 +1,7 @@
 """The Helm chart fits the registration, and its values do what they say."""
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 
 import pytest
@@ -378,6 +379,34 @@ def test_unknown_and_unsuitable_values_are_refused(values: Object, told: str) ->
 
     assert done.returncode == 1
     assert re.search(told, done.stderr)  # the words differ between Helm 3 and 4
+
+
+def test_a_value_with_a_default_cannot_be_left_empty() -> None:
+    """Helm removes such a value instead of using its default, so a template would take it for false or empty."""
+    # Their fields are Kubernetes' own, and removing one is meaningful.
+    passed_on = ("resources", "global")
+    names = []
+
+    def emptied(group: Object) -> Object:
+        scalars = [name for name, value in group.items() if isinstance(value, str | int) and value != ""]
+        names.extend(scalars)
+        groups = {name: value for name, value in group.items() if isinstance(value, dict) and name not in passed_on}
+        return dict.fromkeys(scalars) | {name: emptied(value) for name, value in groups.items()}
+
+    done = helm(emptied(yaml.safe_load((CHART / "values.yaml").read_text())))
+
+    assert done.returncode == 1
+    assert {"networkPolicy", "keep", "cluster"} < set(names)
+    assert Counter(names) <= Counter(re.findall(r"\w+", done.stderr))
+
+
+def test_an_empty_value_is_allowed_where_it_has_a_meaning() -> None:
+    options = ("--set=meter.action=", "--set=meter.prices.pods=null", "--set=resources.limits.memory=null")
+
+    done = helm(TRIAL, *options, "--set=priorityClassName=", "--set=meter.confirmPrices=null")
+
+    assert done.returncode == 0
+    assert "<nil>" not in done.stdout
 
 
 def test_the_documentation_has_every_value() -> None:

@@ -123,7 +123,7 @@ template:
       - --action={{ $root.Values.meter.action }}
       - --failure-policy={{ $root.Values.meter.failurePolicy }}
       - {{ print "--prices=" (toJson $root.Values.meter.prices) | quote }}
-      - {{ print "--confirm-prices=" $root.Values.meter.confirmPrices | quote }}
+      - {{ print "--confirm-prices=" ($root.Values.meter.confirmPrices | default "") | quote }}
       {{- concat (rest (rest .)) $root.Values.meter.builtIn | toYaml | nindent 6 }}
       {{- include "quotaapi.jobResources" (list $root "10m" "256Mi") | nindent 6 }}
       {{- include "quotaapi.container" (list $root $root.Values.jobs) | nindent 6 }}
