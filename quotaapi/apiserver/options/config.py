@@ -88,8 +88,11 @@ class Config:
 def validate(config: Config) -> None:
     """Raises ConfigError if options contradict each other, or would expose the server."""
     _validate_pairs(config)
-    if not config.etcd_prefix.startswith("/") or config.etcd_prefix.strip("/") == "":
-        raise ConfigError("--etcd-prefix must start with a slash and must not be empty")
+    validate_etcd(
+        config.etcd_prefix,
+        is_external=not config.embedded_etcd,
+        has_certificates=bool(config.etcd_cafile or config.etcd_certfile),
+    )
     if not 0 <= config.secure_port <= 65535:
         raise ConfigError(f"--secure-port {config.secure_port} is not between 0 and 65535")
     if config.delegated and config.admission_manifests_dir is not None:
@@ -100,6 +103,17 @@ def validate(config: Config) -> None:
     if config.store_id_namespace and not config.delegated:
         raise ConfigError("--store-id-namespace needs a cluster: set --kubeconfig, or leave it out")
     _validate_address(config)
+
+
+def validate_etcd(prefix: str, *, is_external: bool, has_certificates: bool) -> None:
+    """Raises ConfigError if the etcd flags don't identify a store. All commands share these rules."""
+    if not prefix.startswith("/") or prefix.strip("/") == "":
+        raise ConfigError(f"--etcd-prefix {prefix!r} must be a slash followed by a name, such as /registry")
+    if has_certificates and not is_external:
+        raise ConfigError(
+            "--etcd-cafile, --etcd-certfile and --etcd-keyfile are only for an external etcd: "
+            "set --etcd-servers, or leave them out to use the embedded etcd"
+        )
 
 
 def _validate_pairs(config: Config) -> None:
