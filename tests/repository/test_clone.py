@@ -10,7 +10,9 @@ from tests.helpers.server.process import ROOT
 
 
 def git(*arguments: str | Path) -> str:
-    return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True, timeout=120)
+    # In a container on GitHub, the tests run as root, but the clone belongs to another user.
+    command = ["git", "-c", f"safe.directory={ROOT}", *arguments]
+    return subprocess.check_output(command, cwd=ROOT, text=True, timeout=120)
 
 
 @pytest.mark.skipif(not (shutil.which("git") and (ROOT / ".git").exists()), reason="needs git and a clone")

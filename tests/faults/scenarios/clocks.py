@@ -16,7 +16,8 @@ from tests.faults.rig import Bounds, one_etcd, rig
 from tests.helpers.clients.api import Api
 from tests.helpers.objects.builders import a_shoot
 
-LIBRARY = next(Path("/usr/lib").glob("*/faketime/libfaketime.so.1"), None)
+# The server has several threads, and only this variant of the library is safe for that.
+LIBRARY = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 
 
 async def clock_jumps(bounds: Bounds) -> None:
@@ -37,11 +38,18 @@ async def clock_jumps(bounds: Bounds) -> None:
             for _ in range(bounds.rounds):
                 async with running.load() as load:
                     for jump in ("+3600", "+0", "-3600", "+0"):
-                        shift.write_text(jump)
+                        _replace_text(shift, jump)
                         await load.some_answers(30)
                         await _created_at(api, jump)
             assert await _terms(running.sessions) == terms, "the leader has changed"
-            shift.write_text("+0")
+            _replace_text(shift, "+0")
+
+
+def _replace_text(path: Path, text: str) -> None:
+    """Replaces the file in one step, because Debian 13's libfaketime ends a process that finds it empty."""
+    new = path.with_suffix(".new")
+    new.write_text(text)
+    new.replace(path)
 
 
 async def _terms(sessions: Sequence[aiohttp.ClientSession]) -> float:
