@@ -107,7 +107,8 @@ def test_the_job_saves_an_external_etcd_and_only_then_deletes_old_backups(tmp_pa
         for name in names:
             (backups / name).touch()
 
-        assert main([*arguments, f"--etcd-servers={servers[0]}"]) == 1
+        others = [argument for argument in arguments if not argument.startswith("--etcd-servers=")]
+        assert main([*others, f"--etcd-servers={servers[0]}"]) == 1
         assert main([*arguments, "--etcd-prefix=/empty"]) == 1
         assert sorted(os.listdir(backups)) == names
         assert main(arguments) == 0
