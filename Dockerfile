@@ -25,6 +25,8 @@ RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin quotaapi \
     && install --directory --owner quotaapi --group 0 --mode 0775 /data
 COPY --from=build /opt/quotaapi /opt/quotaapi
 ENV PATH=/opt/quotaapi/bin:$PATH
+# Some runtimes set no HOME for a uid that /etc/passwd lacks, and the Kubernetes client can't be imported without one.
+ENV HOME=/home/quotaapi
 # Each TLS connection has a buffer of 256 KiB, of which it uses little. By default glibc soon puts these buffers on its
 # heap, where all their pages become resident over time. The second setting keeps it from shrinking the heap too eagerly.
 ENV MALLOC_MMAP_THRESHOLD_=262144 MALLOC_TRIM_THRESHOLD_=8388608

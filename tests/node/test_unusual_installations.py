@@ -181,3 +181,10 @@ def test_the_image_passes_the_check_of_the_workflows(node: Node) -> None:
     shell = ("env", "--unset=KUBERNETES_SERVICE_HOST", "sh")
 
     node.run("kubectl", "exec", OURS, "--stdin", "deployment/quotaapi", "--", *shell, stdin=script)
+
+
+def test_the_image_does_not_rely_on_the_runtime_for_a_home(node: Node) -> None:
+    # For the pod's unknown uid, this runtime would choose `/`, and others set nothing.
+    shown = node.run("kubectl", "exec", OURS, "deployment/quotaapi", "--", "printenv", "HOME")
+
+    assert shown.stdout.strip() == "/home/quotaapi"
