@@ -6,6 +6,7 @@ nothing is built. The container image is not built here, because that needs a co
 
 import argparse
 import hashlib
+import os
 import re
 import shutil
 import subprocess
@@ -73,8 +74,25 @@ def package_chart(scratch: Path, output: Path, image: str) -> Path:
     if count != 1:
         raise ReleaseError("values.yaml must contain the line `  repository: quotaapi` exactly once")
     values.write_text(text)
+    readme = chart / "README.md"
+    readme.write_text(released_readme(readme.read_text(), image, os.environ.get("SOURCE_URL", "")))
     _run("helm", "package", str(chart), f"--destination={output}")
     return output / f"quotaapi-{__version__}.tgz"
+
+
+def released_readme(readme: str, image: str, source_url: str) -> str:
+    """Adapts the chart's README to the archive, which has another default image and no documentation beside it.
+
+    Links lead to the repository's files at `source_url`. If that is empty, they become plain text, as on the site.
+    """
+
+    def link(found: re.Match[str]) -> str:
+        return f"[{found[1]}]({source_url.rstrip('/')}/{found[2]})" if source_url else found[1]
+
+    readme = re.sub(r"\[([^\[\]]+)\]\(\.\./\.\./([^)]+)\)", link, readme)
+    return re.sub(
+        r'^(\| `image\.repository` .*Default: `")quotaapi', lambda row: row[1] + image, readme, flags=re.MULTILINE
+    )
 
 
 def copy_operator_files(output: Path) -> None:

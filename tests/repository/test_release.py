@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from apis.meta.encoding.codec import decode_json
-from hack.release_files import CHART, ROOT, ReleaseError, build_release, version_problems
+from hack.release_files import CHART, ROOT, ReleaseError, build_release, released_readme, version_problems
 from quotaapi import __version__
 from tests.helpers.server.chart import by_name, run
 
@@ -53,6 +53,16 @@ def test_a_disagreement_about_the_version_is_found(chart: dict[str, str], change
     assert len(list(version_problems(chart, changelog, tag))) == count
 
 
+def test_the_links_in_the_charts_readme_lead_to_the_repository() -> None:
+    original = (CHART / "README.md").read_text()
+    source = "https://git.example.com/quotaapi/blob/v1/"
+
+    targets = re.findall(r"\]\(([^)#]+)", released_readme(original, IMAGE, source))
+
+    assert len(targets) == original.count("](")
+    assert [url for url in targets if not (ROOT / url.removeprefix(source)).is_file()] == []
+
+
 def test_nothing_is_built_for_the_wrong_tag(tmp_path: Path) -> None:
     with pytest.raises(ReleaseError, match=r"v0\.0\.1"):
         build_release(tmp_path / "dist", IMAGE, "v0.0.1")
@@ -87,7 +97,10 @@ def test_the_release_needs_no_clone(release: Path) -> None:
 
     (container,) = objects["Deployment", "quotaapi"]["spec"]["template"]["spec"]["containers"]
     assert container["image"] == f"{IMAGE}:{__version__}"
-    assert "`image.digest`" in run("helm", "show", "readme", chart).stdout
+    readme = run("helm", "show", "readme", chart).stdout
+    assert "`image.digest`" in readme
+    assert f'Default: `"{IMAGE}"`' in readme
+    assert "](../" not in readme
     assert "usage:" in run("sh", str(release / "restore-etcd")).stderr
     assert ("Meter", "pods") in by_name((release / "meters-kubernetes.yaml").read_text())
     with tarfile.open(release / f"quotaapi-{__version__}-docs.tar.gz") as docs:
