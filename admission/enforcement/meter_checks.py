@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from datetime import datetime
 from typing import Final
 
-from admission.enforcement.metering import UNREADY_GRACE_PERIOD, Metering, MeterState, quota_key
+from admission.enforcement.metering import Metering, MeterState, is_in_grace_period, quota_key
 from admission.enforcement.verdict import MAX_NAMED, Verdict
 from apis.garden.v1beta1.common.fields import METER_ONLY_WARNS, some_names
 from apis.garden.v1beta1.metering.meter import DENY, FAILURE_POLICY_LABEL, IGNORE, OBSERVE
@@ -43,7 +43,7 @@ def meter_problems(quota: Object, meter: MeterState, metering: Metering) -> Iter
         message = f"no heartbeats arrive from {named_clusters(stopped)} for the Meter {meter.name}: {_SEE_CLUSTERS}"
         yield Verdict("Unknown", NO_HEARTBEAT, message)
     yield from _unreadiness(meter, affecting, metering.now)
-    starting = {name for name, since in meter.down.items() if metering.now < since + UNREADY_GRACE_PERIOD}
+    starting = {name for name, since in meter.down.items() if is_in_grace_period(since, metering.now)}
     if elsewhere := troubled - affecting - (starting - meter.in_emergency - meter.warning - silent):
         message = (
             f"the quota may not be enforced in {named_clusters(elsewhere)}, where it has no usage: {_SEE_CLUSTERS}"
@@ -88,11 +88,12 @@ def _weak_actions(meter: MeterState, clusters: Set[str]) -> Iterator[Verdict]:
 
 def _unreadiness(meter: MeterState, clusters: Set[str], now: datetime) -> Iterator[Verdict]:
     """Yields a problem if a Meter isn't ready in one of the given clusters, or if no cluster has reported."""
-    times = (since for name, since in meter.down.items() if name in clusters)
-    since = min(times, default=None) if meter.shared_clusters else meter.down_since
-    if since is not None and now >= since + UNREADY_GRACE_PERIOD:
+    times = [since for name, since in meter.down.items() if name in clusters]
+    if not meter.shared_clusters and meter.down_since is not None:
+        times = [meter.down_since]
+    if not all(is_in_grace_period(since, now) for since in times):
         yield Verdict("False", "MeterNotReady", f"the Meter {meter.name} is not ready: {_see_meter(meter)}")
-    elif since is not None and not meter.was_ready:
+    elif times and not meter.was_ready:
         yield Verdict("Unknown", "MeterStarting", f"the Meter {meter.name} is not ready yet: {_see_meter(meter)}")
 
 

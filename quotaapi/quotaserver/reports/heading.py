@@ -1,10 +1,10 @@
 """Builds the fields that a UsageReport and a Bill both have."""
 
 from collections.abc import Iterable
-from datetime import date, datetime
+from datetime import UTC, date, datetime
 
 from admission.enforcement.meter_checks import named_clusters
-from admission.enforcement.metering import UNREADY_GRACE_PERIOD, Metering, MeterState
+from admission.enforcement.metering import Metering, MeterState, is_in_grace_period
 from admission.quota.model.usage import QuotaLimit
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import namespace_ledgers_prefix
@@ -63,9 +63,9 @@ async def warnings(sources: ReportSources, request: ReportRequest, group_by: str
         f"the Meter {meter.name} has not been ready since {format_rfc3339(since)}, so usage and spending "
         f"from then on may be wrong: an administrator can run `kubectl describe meter {meter.name}` for details"
         for meter in metering.meters.values()
-        if (since := _unready_since(meter, metering, request.scope)) is not None
-        and since + UNREADY_GRACE_PERIOD <= request.now
-        and since.date() <= last_day
+        if (reported := _unready_since(meter, metering, request.scope)) is not None
+        and not is_in_grace_period(reported, request.now)
+        and (since := min(reported, request.now)).astimezone(UTC).date() <= last_day
     ]
 
 

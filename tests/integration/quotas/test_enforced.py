@@ -15,6 +15,7 @@ from apis.garden.v1beta1.quotas.quota import ready_condition
 from apis.meta.field_errors import go_quote
 from apis.meta.types.times import format_rfc3339
 from tests.helpers.clients.api import Api, Object
+from tests.helpers.extreme_times import EXTREME_TIMES, TIMES_BEYOND_THE_CALENDAR
 from tests.helpers.facts import mentions
 from tests.helpers.fakes.clock import NOW
 from tests.helpers.meter.cluster_reports import report_entries
@@ -27,6 +28,7 @@ from tests.helpers.objects.builders import (
     a_profile,
     a_quota,
     a_shoot,
+    an_entry,
 )
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.server.set_clock import SetClock
@@ -163,6 +165,28 @@ async def test_a_meter_may_be_unready_for_two_minutes_and_in_shoots_for_ever(api
     await report(api, clock, "False", name="shoot")
     clock.set(clock.now + timedelta(hours=1))
     await becomes(api, "True", "Metered")
+
+
+async def test_a_cluster_that_is_unready_since_an_extreme_time_causes_no_errors(api: Api) -> None:
+    await api.have(a_meter(), for_pods())
+    await report_entries(api, "east", an_entry())
+
+    for number, since in enumerate(EXTREME_TIMES):
+        await report_entries(api, "east", an_entry("Charging", since=since))
+
+        await becomes(api, "False", "MeterNotReady")
+        edit = {"spec": {"metrics": {"requests.cpu": str(number)}}}
+        assert (await api.request("PATCH", QUOTA, edit, headers=MERGE)).status == 200
+        for path in ("bills", "namespaces/blue-b/bills", "usagereports"):
+            answer = await api.request("GET", path)
+            assert answer.status == 200, (since, path)
+            assert mentions(str(answer.body["items"][0].get("warnings")), "kubectl describe meter pods")
+        for path in ("meters", "meteredclusters", "quotas", "namespaces/blue-b/appliedquotas"):
+            assert (await api.request("GET", path, headers=TABLE)).status == 200
+
+    for since in TIMES_BEYOND_THE_CALENDAR:
+        patch = {"status": {"meters": [an_entry("Charging", since=since)]}}
+        assert (await api.request("PATCH", "meteredclusters/east/status", patch, headers=MERGE)).status == 422
 
 
 async def test_each_namespace_learns_only_whether_it_is_left_out_itself(api: Api, clock: SetClock) -> None:

@@ -1,6 +1,6 @@
 """Verdicts that need no server. tests/integration/quotas/test_enforced.py has the others."""
 
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -12,6 +12,8 @@ from admission.enforcement.volume_checks import volume_metrics
 from admission.quota.applied_quotas import applied_spec
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS
 from apis.garden.v1beta1.metering.meter_status import MAX_OVERDUE_QUOTAS
+from apis.meta.types.times import format_rfc3339
+from tests.helpers.extreme_times import EXTREME_TIMES
 from tests.helpers.fakes.clock import NOW
 from tests.helpers.fakes.meter_states import HUB_UID, a_meter_state, state_in
 from tests.helpers.objects.admission_examples import record_of
@@ -294,3 +296,36 @@ def test_each_missing_meter_is_named_once(metrics: list[str], advice: str) -> No
     quota = a_quota(scope="shared", metrics=dict.fromkeys(metrics, "1"), selects={})
 
     assert advice in judge(quota, {}, Metering({}, has_profiles=False, now=NOW)).message
+
+
+@pytest.mark.parametrize("since", [*EXTREME_TIMES, format_rfc3339(NOW + timedelta(hours=1))])
+@pytest.mark.parametrize("other_reason", ["Charged", "Charging"])
+def test_a_time_far_from_the_present_gives_an_unready_member_no_grace_period(since: str, other_reason: str) -> None:
+    east = a_metered_cluster("east", an_entry(other_reason, since=format_rfc3339(NOW)))
+    meters = {"pods": state_in(east, a_metered_cluster("west", an_entry("Charging", since=since)))}
+    metering = Metering(meters, has_profiles=False, now=NOW, clusters_under=lambda *_: {"east", "west"})
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
+
+    assert judge(quota, {}, metering)[:2] == ("False", "MeterNotReady")
+
+
+@pytest.mark.parametrize("since", EXTREME_TIMES)
+def test_a_member_with_an_extreme_time_is_only_named_by_quotas_without_usage_there(since: str) -> None:
+    west = a_metered_cluster("west", an_entry("Charging", since=since))
+    metering = Metering({"pods": state_in(a_metered_cluster("east", an_entry()), west)}, has_profiles=False, now=NOW)
+
+    verdict = judge(a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={}), {}, metering)
+
+    assert verdict.status == "True"
+    assert "west" in verdict.message
+
+
+def test_a_member_whose_clock_is_slightly_ahead_keeps_its_grace_period() -> None:
+    ready = a_metered_cluster("east", an_entry())
+    west = a_metered_cluster("west", an_entry("Charging", since=format_rfc3339(NOW + timedelta(seconds=30))))
+    metering = Metering(
+        {"pods": state_in(ready, west)}, has_profiles=False, now=NOW, clusters_under=lambda *_: {"west"}
+    )
+    quota = a_quota(scope="shared", metrics={"requests.cpu": "1"}, selects={})
+
+    assert judge(quota, {}, metering).reason != "MeterNotReady"
