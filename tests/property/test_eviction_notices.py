@@ -6,9 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from apis.meta.types.times import parse_rfc3339
 from quotaapi.kube.keys import Key
 from quotaapi.meter.claims.claim_format import ShownEviction
 from quotaapi.meter.eviction.notices import MAX_GAP_SECONDS, Cause, Notice, Step, Target, follow, next_step, shown
+from tests.helpers.extreme_times import EXTREME_TIMES
+from tests.helpers.fakes.clock import NOW
 
 QUOTA = Key("platform", "vision")
 TARGET = Target(Key("vision", "web"), "uid", Cause(QUOTA, "cost", ""))
@@ -81,3 +84,12 @@ def test_a_claim_shows_the_earliest_notice_unless_its_replica_has_missed_it(
 def test_a_claim_keeps_its_notice_only_while_the_budget_cannot_be_read() -> None:
     assert shown({}, at_minute(30), {QUOTA}, NOON, is_terminating=False) == at_minute(30)
     assert shown({}, at_minute(30), (), NOON, is_terminating=False) is None
+
+
+@pytest.mark.parametrize("stored_time", EXTREME_TIMES)
+def test_an_extreme_time_in_a_claim_is_replaced_by_the_real_one(stored_time: str) -> None:
+    cause = Cause(Key("platform", "team"), "cost", "")
+    notices = {Target(Key("shop", "web"), "uid", cause): Notice(0, since=0, last_seen=0, given_at=NOW)}
+    stored = ShownEviction(parse_rfc3339(stored_time), cause.quota, cause.metric)
+
+    assert shown(notices, stored, (), NOW, is_terminating=False) == ShownEviction(NOW, cause.quota, cause.metric)

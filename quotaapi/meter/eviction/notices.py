@@ -194,7 +194,7 @@ def shown(
     ]
     causes = {(target.cause.quota, target.cause.metric) for target in notices}
     if stored and (stored.quota, stored.metric) in causes:
-        is_missed = now > stored.time + timedelta(seconds=_LATE_SECONDS) and not is_terminating
+        is_missed = now - stored.time > timedelta(seconds=_LATE_SECONDS) and not is_terminating
         if not (own and is_missed):
             own.append(stored)
     return min(own, default=None)

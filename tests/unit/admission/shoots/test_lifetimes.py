@@ -4,9 +4,11 @@ from datetime import UTC, datetime
 import pytest
 
 from admission.quota.model.views import QuotaLifetime, lifetime_of
-from admission.shoots.lifetimes import ExpirationDecision, on_create, on_update
+from admission.shoots.lifetimes import ExpirationDecision, end_of_life, on_create, on_update
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from tests.helpers.extreme_times import LATEST_TIMES
 from tests.helpers.objects.admission_examples import a_quota
 
 CREATED = datetime(2019, 4, 1, 12, tzinfo=UTC)
@@ -164,3 +166,8 @@ def test_a_creation_time_stays_and_never_moves_forward() -> None:
 
 def test_a_lifetime_beyond_the_calendar_ends_with_it() -> None:
     assert created(QuotaLifetime(QuotaRef("ns", "a"), 10**7)) == expiring("9999-12-31T23:59:59Z")
+
+
+@pytest.mark.parametrize("began", [*LATEST_TIMES, "9999-12-30T12:00:00-23:00"])
+def test_an_extension_ends_with_the_calendar_in_any_time_zone(began: str) -> None:
+    assert format_rfc3339(end_of_life(parse_rfc3339(began), 1)) == "9999-12-31T23:59:59Z"
