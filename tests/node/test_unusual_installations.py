@@ -187,4 +187,4 @@ def test_the_image_does_not_rely_on_the_runtime_for_a_home(node: Node) -> None:
     # For the pod's unknown uid, this runtime would choose `/`, and others set nothing.
     shown = node.run("kubectl", "exec", OURS, "deployment/quotaapi", "--", "printenv", "HOME")
 
-    assert shown.stdout.strip() == "/home/quotaapi"
+    assert shown.strip() == "/home/quotaapi"
