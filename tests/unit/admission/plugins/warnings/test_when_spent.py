@@ -152,3 +152,12 @@ async def test_a_warning_says_where_when_spent_has_no_effect_or_a_wide_one(
     assert [word in warning for warning in warnings if word] == [True] * len(warnings)
     assert len(warnings) == (word is not None)
     assert await server.write(ADMINISTRATOR, edited(quota, {"contact": "ann"}), quota) == []
+
+
+async def test_many_budgets_without_effect_do_not_crowd_out_the_warning_about_other_projects() -> None:
+    licenses = {f"example.com/license-{number}": "1" for number in range(20)}
+    quota = edited(budgeted("Expire", "cost", scope="secret", selects=None), {"budget": {"metrics": licenses}})
+
+    warnings = await Server(has_profiles=True).write(ADMINISTRATOR, quota)
+
+    assert any("scope secret" in warning for warning in warnings)
