@@ -3,13 +3,14 @@
 The certificates are embedded in the file, so that it can be copied elsewhere.
 """
 
-from base64 import b64encode
+from base64 import b64decode, b64encode
 from dataclasses import dataclass
 from pathlib import Path
 
 from apis.meta.encoding import codec
+from apis.meta.unstructured import text_at
 from quotaapi.apiserver.certificates.authorities import ServerCertificate
-from quotaapi.apiserver.certificates.data_dir import CertificateFiles, write_private
+from quotaapi.apiserver.certificates.data_dir import CertificateFiles, is_own_certificate, users_in, write_private
 from quotaapi.apiserver.options.config import Config
 
 _NAME = "quotaapi"
@@ -39,8 +40,17 @@ class AdminAccess:
             kubeconfig=directory / "admin.kubeconfig",
         )
 
+    def check_kubeconfig(self) -> None:
+        """Raises FileExistsError if `write_kubeconfig` would overwrite someone else's file or credentials."""
+        if self.kubeconfig.exists() and not _has_only_own_users(self.kubeconfig):
+            raise FileExistsError(
+                f"quotaapi needs the name {self.kubeconfig.name} in {self.kubeconfig.parent}, but that file has "
+                "contents that quotaapi didn't create. Move it elsewhere, or use another --data-dir"
+            )
+
     def write_kubeconfig(self) -> None:
         """Writes the kubeconfig file, unless it is already up to date. Raises OSError on failure."""
+        self.check_kubeconfig()
         cluster = {"server": self.url, "certificate-authority-data": _inline(self.ca)}
         user = {"client-certificate-data": _inline(self.cert), "client-key-data": _inline(self.key)}
         content = codec.encode_yaml(
@@ -73,6 +83,14 @@ def _certified_host(certificate: Path, address: str) -> str:
     hosts = [name for name in names if not name.startswith("*")]
     preferred = [host for host in (address, "localhost") if host in hosts]
     return (*preferred, *hosts, address)[0]
+
+
+def _has_only_own_users(kubeconfig: Path) -> bool:
+    certificates = [text_at(user, "user", "client-certificate-data") for user in users_in(kubeconfig)]
+    try:
+        return bool(certificates) and all(is_own_certificate(b64decode(encoded)) for encoded in certificates)
+    except ValueError:
+        return False
 
 
 def _inline(path: Path) -> str:

@@ -9,26 +9,33 @@ They are created at the first startup and reused afterwards.
 The CA is valid for ten years, and the other certificates for one year. A certificate is renewed if it has
 expired, is about to expire, or doesn't cover the bind address. This is checked at startup and while the
 server runs. The directory has mode 0700, and the files have mode 0600.
+
+Someone else's files with these names are never overwritten, because a private key can't be recovered.
 """
 
 import ipaddress
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
+from apis.meta.encoding import codec
+from apis.meta.unstructured import list_at
 from apis.meta.user import MASTERS
+from apis.meta.values import Object
 from quotaapi.https.pki import (
     KeyPair,
     LeafTemplate,
     is_issued_by,
+    is_issued_here,
     issue_authority,
     issue_leaf,
     needs_renewal,
@@ -73,7 +80,8 @@ class RegistrationFiles(NamedTuple):
 
 
 def ensure_certificates(data_dir: Path, bind_address: str, clock: Callable[[], datetime]) -> CertificateFiles:
-    """Creates the certificates that are missing, and renews those that need it."""
+    """Creates the certificates that are missing, and renews those that need it. Raises OSError."""
+    check_certificates(data_dir)
     data_dir.mkdir(parents=True, exist_ok=True)
     data_dir.chmod(0o700)
     now = clock()
@@ -84,6 +92,49 @@ def ensure_certificates(data_dir: Path, bind_address: str, clock: Callable[[], d
     _ensure_leaf(data_dir, "server", authority, now, _server_template(bind_address))
     _ensure_leaf(data_dir, "admin", authority, now, _ADMIN)
     return CertificateFiles.of(data_dir)
+
+
+def check_certificates(data_dir: Path) -> None:
+    """Raises FileExistsError if `ensure_certificates` could overwrite someone else's file."""
+    for stem in ("ca", "server", "admin"):
+        check_pair(data_dir, stem)
+
+
+def check_pair(data_dir: Path, stem: str) -> None:
+    """Raises FileExistsError unless `write_pair` would only replace files that quotaapi has written."""
+    if not _may_write(data_dir, stem):
+        raise FileExistsError(
+            f"quotaapi needs the names {stem}.crt and {stem}.key in {data_dir}, but didn't create the certificate "
+            "or key that is there. Move both files elsewhere, or use another --data-dir"
+        )
+
+
+def is_own_certificate(pem: bytes) -> bool:
+    """Returns whether one of quotaapi's CAs has issued a certificate."""
+    try:
+        return is_issued_here(x509.load_pem_x509_certificate(pem))
+    except ValueError:
+        return False
+
+
+def users_in(kubeconfig: Path) -> Sequence[Object]:
+    """Returns the entries of a kubeconfig's `users`, or none if the file is malformed. Raises OSError."""
+    try:
+        return list_at(codec.decode_yaml(kubeconfig.read_bytes()).value, "users")
+    except codec.DecodeError:
+        return ()
+
+
+def write_pair(data_dir: Path, stem: str, cert: bytes, key: bytes) -> None:
+    """Writes a certificate and its key.
+
+    A crash never leaves a key without its certificate, because that would look like someone else's key.
+    """
+    key_file = data_dir / f"{stem}.key"
+    if key_file.exists() and key_file.read_bytes() != key:  # A renewed CA keeps its key.
+        key_file.unlink()
+    write_private(data_dir / f"{stem}.crt", cert)
+    write_private(key_file, key)
 
 
 def write_private(path: Path, content: bytes) -> None:
@@ -123,12 +174,22 @@ def _matches(leaf: KeyPair, authority: KeyPair, template: LeafTemplate) -> bool:
     return set(template.names) <= set(found)
 
 
+def _may_write(data_dir: Path, stem: str) -> bool:
+    cert = data_dir / f"{stem}.crt"
+    key = data_dir / f"{stem}.key"
+    if not cert.exists():
+        return not (os.path.lexists(cert) or os.path.lexists(key))
+    # Nothing is lost if the key is missing or corrupt.
+    has_key = key.exists() and b"PRIVATE KEY" in key.read_bytes()
+    return is_own_certificate(cert.read_bytes()) and (not has_key or _load(data_dir, stem) is not None)
+
+
 def _load(data_dir: Path, stem: str) -> KeyPair | None:
     """Loads a certificate and its key. Returns None if a file is missing or malformed, or if the two don't match."""
     try:
         cert = x509.load_pem_x509_certificate((data_dir / f"{stem}.crt").read_bytes())
         key = serialization.load_pem_private_key((data_dir / f"{stem}.key").read_bytes(), None)
-    except (FileNotFoundError, ValueError):
+    except (FileNotFoundError, ValueError, TypeError, UnsupportedAlgorithm):
         return None
     if not isinstance(key, ec.EllipticCurvePrivateKey) or key.public_key() != cert.public_key():
         return None
@@ -136,5 +197,4 @@ def _load(data_dir: Path, stem: str) -> KeyPair | None:
 
 
 def _save(data_dir: Path, stem: str, pair: KeyPair) -> None:
-    write_private(data_dir / f"{stem}.key", pair.key_pem)
-    write_private(data_dir / f"{stem}.crt", pair.cert_pem)
+    write_pair(data_dir, stem, pair.cert_pem, pair.key_pem)

@@ -23,7 +23,12 @@ from datetime import datetime
 from apis.meta.api_group import ApiGroup
 from apis.meta.clock import utc_now
 from quotaapi.apiserver.certificates.dynamic_certificates import keep_reloading
-from quotaapi.apiserver.composition.secure_serving import ClusterTasks, keep_renewing, write_admin_kubeconfig
+from quotaapi.apiserver.composition.secure_serving import (
+    ClusterTasks,
+    check_data_dir,
+    keep_renewing,
+    write_admin_kubeconfig,
+)
 from quotaapi.apiserver.composition.server import Implementation, Server, build, build_handler
 from quotaapi.apiserver.composition.storage_backend import Storage, build_storage
 from quotaapi.apiserver.composition.store_id_keeper import StoreIdKeeper
@@ -50,6 +55,7 @@ async def serve(
     `implement` builds the group's handlers and hooks. It is called once, before the port opens. `clock`
     provides the timestamps that are recorded in objects.
     """
+    check_data_dir(config)  # This comes first, because the embedded etcd writes to the directory too.
     async with AsyncExitStack() as at_exit:
         endpoints = config.etcd_servers
         etcd = None

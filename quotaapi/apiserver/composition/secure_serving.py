@@ -16,7 +16,7 @@ from quotaapi.apiserver.auth.peer_certificates import PeerVerifier
 from quotaapi.apiserver.auth.stand_alone import stand_alone
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities
-from quotaapi.apiserver.certificates.data_dir import ensure_certificates
+from quotaapi.apiserver.certificates.data_dir import check_certificates, ensure_certificates
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicClientCA, DynamicServingCertificate
 from quotaapi.apiserver.options.config import Config
 
@@ -75,6 +75,14 @@ class ClusterTasks:
         self._cancelled = True
         for task in self._running:
             task.cancel()
+
+
+def check_data_dir(config: Config) -> None:
+    """Raises FileExistsError if the server would overwrite someone else's file in its data directory."""
+    if not config.delegated or _given_pair(config) is None:
+        check_certificates(config.data_dir)
+    if not config.delegated:
+        AdminAccess.of(config, config.secure_port).check_kubeconfig()
 
 
 async def build_secure_serving(

@@ -12,8 +12,11 @@ from collections.abc import Iterator
 import pytest
 
 from apis.meta.encoding import codec
+from tests.helpers.facts import mentions
+from tests.helpers.network.pki import Authority
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.server.process import GROUP_PATH, READY_SECONDS, ROOT, ServerProcess
+from tests.helpers.server.python_process import python
 
 pytestmark = pytest.mark.integration
 needs_curl = pytest.mark.skipif(shutil.which("curl") is None, reason="there is no curl")
@@ -155,3 +158,22 @@ def test_a_port_in_use_is_an_error_that_names_it_without_a_trace(tmp_path) -> No
     assert "cannot serve: " in ended.stderr
     assert f"127.0.0.1:{port}" in ended.stderr
     assert "Traceback" not in ended.stderr
+
+
+@pytest.mark.parametrize("names", [("server.crt", "server.key"), ("admin.kubeconfig",)], ids="+".join)
+def test_someone_elses_files_stop_the_server_before_it_changes_anything(tmp_path, names) -> None:
+    data = tmp_path / "data"
+    data.mkdir()
+    pair = Authority(tmp_path / "own", "own-ca").server("own")
+    files = {"server.crt": pair.cert.read_text(), "server.key": pair.key.read_text(), "admin.kubeconfig": "users: []"}
+    for name in names:
+        (data / name).write_text(files[name])
+    mode = data.stat().st_mode
+
+    # The port is taken, so that the server ends even if it accepts the directory.
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        ended = python.run("-m", "quotaapi", "serve", f"--secure-port={taken.getsockname()[1]}", f"--data-dir={data}")
+
+    assert (ended.returncode, data.stat().st_mode) == (1, mode)
+    assert {path.name: path.read_text() for path in data.iterdir()} == {name: files[name] for name in names}
+    assert mentions(ended.stderr, *names, "--data-dir")

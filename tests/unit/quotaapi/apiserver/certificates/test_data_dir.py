@@ -9,11 +9,13 @@ import pytest
 from cryptography import x509
 
 from apis.meta.encoding import codec
+from quotaapi.apiserver.certificates import data_dir
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, ensure_certificates
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicClientCA, DynamicServingCertificate
 from quotaapi.https.serving_context import server_context
+from tests.helpers.network.pki import Authority
 
 NOW = datetime(2030, 1, 1, tzinfo=UTC)
 
@@ -96,8 +98,54 @@ def test_another_bind_address_needs_another_serving_certificate(tmp_path) -> Non
     assert after["admin.crt"] == before["admin.crt"]
 
 
-@pytest.mark.parametrize("name", ["ca.key", "server.crt", "admin.key"])
-def test_a_corrupt_file_is_replaced_together_with_those_that_depend_on_it(tmp_path, name) -> None:
+@pytest.mark.parametrize("stem", ["ca", "server", "admin"])
+@pytest.mark.parametrize("suffixes", [("crt", "key"), ("crt",), ("key",)], ids="+".join)
+@pytest.mark.parametrize("has_started", [False, True], ids=["fresh", "used"])
+def test_someone_elses_files_are_not_overwritten(tmp_path, stem, suffixes, has_started) -> None:
+    data = tmp_path / "data"
+    data.mkdir()
+    if has_started:
+        ensure(data)
+    own = Authority(tmp_path / "own", "own-ca").server("own")
+    for suffix in suffixes:
+        (data / f"{stem}.{suffix}").write_bytes({"crt": own.cert, "key": own.key}[suffix].read_bytes())
+    before = contents(data)
+
+    with pytest.raises(FileExistsError, match=f"{stem}.{suffixes[0]}"):
+        ensure(data)
+
+    assert contents(data) == before
+
+
+@pytest.mark.parametrize("name", ["server.crt", "server.key"])
+def test_a_link_to_a_missing_file_is_not_replaced(tmp_path, name) -> None:
+    (tmp_path / name).symlink_to("unmounted/file")
+
+    with pytest.raises(FileExistsError, match=name):
+        ensure(tmp_path)
+
+
+@pytest.mark.parametrize("writes", range(6))
+@pytest.mark.parametrize("is_renewal", [False, True], ids=["first start", "renewal"])
+def test_a_start_after_a_crash_completes_the_files(tmp_path, monkeypatch, writes, is_renewal) -> None:
+    if is_renewal:
+        ensure(tmp_path, at=NOW - timedelta(days=4000))
+    authority = contents(tmp_path).get("ca.key")
+    remaining = iter([data_dir.write_private] * writes)
+    with monkeypatch.context() as patch:
+        patch.setattr(data_dir, "write_private", lambda path, content: next(remaining)(path, content))
+        with pytest.raises(StopIteration):
+            ensure(tmp_path)
+
+    made = ensure(tmp_path)
+
+    DynamicServingCertificate(made.server_cert, made.server_key)
+    DynamicServingCertificate(made.admin_cert, made.admin_key)
+    assert authority in (None, contents(tmp_path)["ca.key"])
+
+
+@pytest.mark.parametrize("name", ["ca.key", "server.key", "admin.key"])
+def test_a_corrupt_key_is_replaced_together_with_those_that_depend_on_it(tmp_path, name) -> None:
     ensure(tmp_path)
     (tmp_path / name).write_bytes(b"garbage")
 
@@ -132,3 +180,24 @@ def test_the_kubeconfig_holds_all_that_kubectl_needs(tmp_path) -> None:
     assert config["clusters"][0]["cluster"]["server"] == "https://127.0.0.1:1"
     assert set(config["users"][0]["user"]) == {"client-certificate-data", "client-key-data"}
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
+
+
+def test_the_kubeconfig_is_only_replaced_while_all_its_credentials_are_ours(tmp_path) -> None:
+    made = ensure(tmp_path)
+    path = tmp_path / "admin.kubeconfig"
+    access = AdminAccess("https://127.0.0.1:1", made.ca_cert, made.admin_cert, made.admin_key, path)
+    access.write_kubeconfig()
+    ours = path.read_bytes()
+    edited = codec.decode_yaml(ours).value
+
+    edited["contexts"][0]["context"]["namespace"] = "shop"
+    path.write_bytes(codec.encode_yaml(edited))
+    access.write_kubeconfig()
+    assert path.read_bytes() == ours
+
+    edited["users"].append({"name": "production", "user": {"token": "irreplaceable"}})
+    for content in (codec.encode_yaml(edited), b"notes", b"{"):
+        path.write_bytes(content)
+        with pytest.raises(FileExistsError, match=path.name):
+            access.write_kubeconfig()
+        assert path.read_bytes() == content
