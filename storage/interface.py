@@ -9,7 +9,7 @@ Writes use a separate interface, `apis.meta.storage.transactor.Transactor`, whic
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass, field
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Snapshot, Unavailable
@@ -150,6 +150,9 @@ class UnreadableRecord(StorageError, Unavailable):
 
 class WrongStore(StorageError, Unavailable):
     """etcd doesn't contain the store that the server expects, for example because it has lost its data."""
+
+    CAUSE: Final = "WrongStore"
+    """The reason of the cause in the API error, by which `quotaapi doctor` recognizes it."""
 
 
 class TooLargeResourceVersion(StorageError):

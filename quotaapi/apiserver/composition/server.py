@@ -59,11 +59,13 @@ from quotaapi.apiserver.filters.request_limits import InFlightLimit
 from quotaapi.apiserver.filters.request_metrics import RequestMetrics
 from quotaapi.apiserver.observability.event_loop import EventLoopMonitor
 from quotaapi.apiserver.options.config import Config
+from quotaapi.apiserver.registry.interpret import read_error
 from quotaapi.apiserver.registry.metadata import new_uid
 from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import WebHandler
+from storage.interface import WrongStore
 
 _log = logging.getLogger(__name__)
 
@@ -208,6 +210,8 @@ def _once_started(inner: Handler, server: Server, startup_check: Callable[[], st
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         if exchange.info.resource and (reason := startup_check()):
+            if fault := server.storage.store.id_check.fault:
+                raise read_error(WrongStore(fault))
             cause = server.storage.stack.reflector.fault or server.etcd_health.check()
             raise errors.service_unavailable(cause or reason, 1)
         return await inner(exchange)

@@ -46,6 +46,7 @@ class StoreIdKeeper:
         self._store = storage.store
         self._stack = storage.stack
         self._client = client if namespace else None
+        self._namespace = namespace
         self._path = f"/api/v1/namespaces/{namespace}/configmaps/{CONFIG_MAP}"
         self._remembered: str | None = None
         """The ID in the ConfigMap. It is empty if there is none, and None until the first read."""
@@ -57,6 +58,7 @@ class StoreIdKeeper:
     async def run(self) -> None:
         """Runs until cancelled."""
         last_failure = ""
+        last_fault = ""
         while True:
             try:
                 await (self._sync(self._client) if self._client else self._ensure_id())
@@ -66,6 +68,15 @@ class StoreIdKeeper:
                 last_failure = str(error)
             else:
                 last_failure = ""
+            if (fault := self._store.id_check.fault) and fault != last_fault:
+                _log.error(
+                    "refusing to serve: %s. Check --data-dir, --etcd-servers and --etcd-prefix, or restore a backup. "
+                    "To use this store instead, run `kubectl -n %s delete configmap %s`",
+                    fault,
+                    self._namespace,
+                    CONFIG_MAP,
+                )
+            last_fault = fault
             await asyncio.sleep(_POLL_SECONDS)
 
     async def _sync(self, client: "KubeClient") -> None:

@@ -43,9 +43,9 @@ def read_error(error: LowerError) -> StatusError:
             # The record's key is only logged: the client may not be allowed to see it.
             return errors.service_unavailable(UNREADABLE, RETRY_SECONDS)
         case WrongStore():
-            return errors.service_unavailable(
-                "the server's data is missing, and an administrator must restore it", RETRY_SECONDS
-            )
+            message = "the server's data is missing, and an administrator must restore it"
+            details = {"causes": [{"reason": WrongStore.CAUSE, "message": message}]}
+            return StatusError(503, "ServiceUnavailable", message, details=details, retry_after_seconds=RETRY_SECONDS)
         case Unavailable():
             return errors.service_unavailable("the server's storage cannot be reached", RETRY_SECONDS)
         case _:

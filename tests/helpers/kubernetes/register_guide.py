@@ -30,9 +30,9 @@ class Site:
         self.register, self._serve = ([local.get(word, word) for word in line.split()[1:]] for line in lines)
 
     @contextmanager
-    def serving(self) -> Iterator[None]:
-        """Runs the server meanwhile. It doesn't wait until the server is ready."""
-        with subprocess.Popen([sys.executable, "-m", "quotaapi", *self._serve], cwd=ROOT) as server:
+    def serving(self, *flags: str) -> Iterator[None]:
+        """Runs the server meanwhile, with these further flags. It doesn't wait until the server is ready."""
+        with subprocess.Popen([sys.executable, "-m", "quotaapi", *self._serve, *flags], cwd=ROOT) as server:
             try:
                 yield
             finally:
