@@ -6,9 +6,10 @@ from contextlib import AsyncExitStack
 from typing import Final
 
 from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
+from apis.group import GROUP
 from quotaapi.cli.meter import preflight
 from quotaapi.kube.api_client import KubeClient
-from quotaapi.kube.errors import KubeUnavailable, Refused
+from quotaapi.kube.errors import KubeUnavailable, NotServed, Refused
 from quotaapi.kube.objects import remove
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, InstallationError
 from quotaapi.meter.installation.uninstall import STILL_RUNNING, installed_for, leave
@@ -35,7 +36,13 @@ async def uninstall(options: argparse.Namespace) -> None:
         if options.kubeconfig or not (name and options.quota_kubeconfig):
             name, uid, other = await _clear(options, await preflight.connect(stack, options.kubeconfig))
         server = await preflight.connect(stack, options.quota_kubeconfig or options.kubeconfig)
-        released = await leave(server, name, uid)
+        try:
+            released = await leave(server, name, uid)
+        except NotServed as error:
+            raise InstallationError(
+                f"{server.server} does not serve {GROUP}, so the claims of cluster {name} have not been released. "
+                "If you keep the server's data, run this command again once the server is registered"
+            ) from error
         print(f"claims of cluster {name} released: {released}")
         if other and not released:
             raise InstallationError(

@@ -209,7 +209,8 @@ class Cluster:
             return _json({"kind": "Status", "message": "Unauthorized", "code": 401}, 401)
         if status := self.status or self.refuses.get(what):
             return _json({"kind": "Status", "message": "fault on demand", "code": status}, status)
-        if what in KINDS and "watch" not in request.query:
+        is_list = parts[-1] == what and "watch" not in request.query
+        if what in KINDS and (is_list or request.method == "PATCH"):
             return self._admission_objects(request, parts, body)
         return await self._route(request, what, parts, body)
 
