@@ -4,15 +4,15 @@ A manifest that relies on a ShootLimitRange's defaults omits those fields in eve
 defaulted again, editing the range would resize running clusters. So defaults are only for new groups, as in Gardener.
 """
 
-from typing import Final
+from typing import Any, Final
 
 from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.meta.fieldmanager.apply import LAST_APPLIED, last_applied
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 
-_MANIFEST_ANNOTATIONS: Final = (LAST_APPLIED, "meta.helm.sh/release-name")
-"""`kubectl apply` and Helm add one of these to a patch that they have computed from a whole manifest."""
+_HELM_RELEASE: Final = "meta.helm.sh/release-name"
+"""Helm adds this annotation to a patch that it has computed from a whole manifest."""
 
 
 def keep_values(shoot: Object, old: Object) -> list[str]:
@@ -51,13 +51,22 @@ def omitted_from_merge_patch(patch: Object, old: Object) -> list[str]:
 
 def _is_from_manifest(patch: Object, old: Object) -> bool:
     annotations = dict_at(patch, "metadata", "annotations")
-    if any(annotations.get(name) for name in _MANIFEST_ANNOTATIONS):
+    # `kubectl apply` only sends its annotation if that changes. Other clients may send back the one that they read.
+    manifest = text_at(annotations, LAST_APPLIED)
+    if annotations.get(_HELM_RELEASE) or manifest not in ("", text_at(old, "metadata", "annotations", LAST_APPLIED)):
         return True
     # Every manifest has a profile, but it can't be changed, so a patch of single fields has no reason to include it.
     if text_at(patch, "spec", "cloud", "profile"):
         return True
-    # If the same manifest is applied again, kubectl leaves its annotation out of the patch.
-    return workers_of(patch) == workers_of(last_applied(old))
+    # If the same manifest is applied again, kubectl leaves its annotation out of the patch. It may also drop nulls.
+    applied = last_applied(old)
+    return workers_of(patch) in (workers_of(applied), workers_of(_without_nulls(applied)))
+
+
+def _without_nulls(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _without_nulls(item) for key, item in value.items() if item is not None}
+    return [_without_nulls(item) for item in value] if isinstance(value, list) else value
 
 
 def required_fields(shoot: Object) -> tuple[str, ...]:
