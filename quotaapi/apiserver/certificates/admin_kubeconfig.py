@@ -44,7 +44,7 @@ class AdminAccess:
         """Raises FileExistsError if `write_kubeconfig` would overwrite someone else's file or credentials."""
         if self.kubeconfig.exists() and not _has_only_own_users(self.kubeconfig):
             raise FileExistsError(
-                f"quotaapi needs the name {self.kubeconfig.name} in {self.kubeconfig.parent}, but that file has "
+                f"refusing to overwrite {self.kubeconfig.name} in {self.kubeconfig.parent}, because it has "
                 "contents that quotaapi didn't create. Move it elsewhere, or use another --data-dir"
             )
 

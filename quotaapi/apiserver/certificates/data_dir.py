@@ -104,8 +104,8 @@ def check_pair(data_dir: Path, stem: str) -> None:
     """Raises FileExistsError unless `write_pair` would only replace files that quotaapi has written."""
     if not _may_write(data_dir, stem):
         raise FileExistsError(
-            f"quotaapi needs the names {stem}.crt and {stem}.key in {data_dir}, but didn't create the certificate "
-            "or key that is there. Move both files elsewhere, or use another --data-dir"
+            f"refusing to overwrite {stem}.crt or {stem}.key in {data_dir}, because quotaapi doesn't recognize them "
+            "as its own. Move both files elsewhere, or use another --data-dir"
         )
 
 

@@ -314,7 +314,7 @@ def _add_request_flags(request: CommandParser, approve: CommandParser, deny: Com
         add("--days", type=days, metavar="N", help="additional lifetime of trial clusters, in days")
     about = f"when the grant ends: {_DATE}"
     request.add_argument("--until", type=_time, metavar="DATE", help=about)
-    about += "; '' removes the date, unless the request has one"
+    about += "; '' resets it to the requested date, or to none"
     approve.add_argument("--until", type=_time_or_empty, allow_empty=True, metavar="DATE", help=about)
 
 

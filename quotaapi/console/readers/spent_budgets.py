@@ -23,10 +23,10 @@ async def stop_warnings(asker: Asker, correction: Object) -> list[str]:
         response = await if_readable(asker.call("GET", path_of("quotas", *QuotaRef.parse(name)), None))
         if response is None:
             warnings.append(
-                f"This correction spends the budget of {name}. You can't read that quota, "
+                f"This correction uses up the budget of {name}. You can't read that quota, "
                 "so ask its owner whether it then evicts pods or deletes clusters."
             )
         elif when_spent_of(quota := cast("RawQuota", response.body)) is not WhenSpent.DENY:
             where = "all of its namespaces" if is_shared(quota) else f"the namespace {correction['spec']['namespace']}"
-            warnings.append(f"This correction spends the budget of {name} for {where}. {when_spent_text(quota)}")
+            warnings.append(f"This correction uses up the budget of {name} for {where}. {when_spent_text(quota)}")
     return warnings
