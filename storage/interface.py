@@ -152,7 +152,7 @@ class WrongStore(StorageError, Unavailable):
     """etcd doesn't contain the store that the server expects, for example because it has lost its data."""
 
     CAUSE: Final = "WrongStore"
-    """The reason of the cause in the API error, by which `quotaapi doctor` recognizes it."""
+    """The `reason` in the API error's `details.causes`. `quotaapi doctor` uses it to recognize this error."""
 
 
 class TooLargeResourceVersion(StorageError):

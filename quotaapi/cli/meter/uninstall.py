@@ -54,7 +54,7 @@ async def uninstall(options: argparse.Namespace) -> None:
 async def _clear(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str, str]:
     """Removes the meter's objects from the cluster.
 
-    Returns the cluster's name, its uid, and the other cluster that `_remove_objects` has found.
+    Returns the cluster's name and uid, and the name of the webhook's owner as described in `_remove_objects`.
 
     If the cluster doesn't respond, it might have been deleted. If the user has passed both `--cluster` and
     `--quota-kubeconfig`, this then only prints a notice. Otherwise, it raises InstallationError.
@@ -87,9 +87,10 @@ def _possible_objects(options: argparse.Namespace, cluster: KubeClient) -> dict[
 
 
 async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str]:
-    """Removes the objects that belong to the cluster, and returns its name.
+    """Removes the objects that belong to the cluster, and returns two names.
 
-    If there was nothing to remove, it also returns the name of any other cluster whose webhook it has kept.
+    The first is the cluster's. The second is empty, unless nothing was removed and the webhook belongs to another
+    cluster. It is then that cluster's name.
     """
     name = options.cluster
     other = ""

@@ -16,7 +16,7 @@ _NUMBER: Final = re.compile(r"-?[0-9]+(\.[0-9]+)?")
 def csv_text(rows: Iterable[Iterable[object]]) -> str:
     """Formats rows as RFC 4180 CSV.
 
-    A cell that could be mistaken for a formula is prefixed with an apostrophe. So is such text after a semicolon,
+    A cell that could be mistaken for a formula is prefixed with an apostrophe. The same is done after a semicolon,
     because a spreadsheet that only splits at semicolons ignores the quotes around a cell.
 
     All cells are quoted. The exception is None, which is written as an empty field without quotes, so that importers

@@ -44,7 +44,7 @@ async def correct(session: Session, view: View | None, correction: Object, *, dr
 
 
 async def _confirm(session: Session, correction: Object, shown_stops: list[str]) -> None:
-    """Raises ConsoleError unless the user agrees, and the Correction still stops no more than they were told."""
+    """Asks the user to confirm. Raises ConsoleError if they decline, or if a new warning of stopped work applies."""
     if not agrees("Create this correction?"):
         raise ConsoleError(
             "Nothing was corrected. Answer y, or use --yes in a script. To change other budgets, use --quota."

@@ -52,8 +52,8 @@ def posted_rows(form: Mapping[str, str], meter: RawMeter) -> list[PriceRow]:
     """Returns the price rows in a submitted form, in the order in which they will be stored.
 
     Rows that the user removed are left out, and rows without a price come last. The others keep their order,
-    because the first matching price applies. The exception is a new row for certain nodes or a cluster at the
-    end of a metric's rows. It moves in front of the metric's general price, which would otherwise hide it.
+    because the first matching price applies. The exception is a new row for certain nodes or a cluster that
+    follows the metric's general price. It moves in front of that price, which would otherwise hide it.
     """
     found: dict[int, dict[str, str]] = {}
     for name, text in form.items():
@@ -114,7 +114,7 @@ def confirmation_of(price: Object) -> str:
 
 
 def respelled(price: Object, confirmed: Container[str]) -> Object:
-    """Returns the same price, with leading zeros if its confirmation would otherwise be among those in `confirmed`."""
+    """Pads a price with leading zeros until its confirmation differs from all those in `confirmed`."""
     while confirmation_of(price) in confirmed:
         price = price | {"perHour": "0" + price["perHour"].removeprefix("+")}
     return price

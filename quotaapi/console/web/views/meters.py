@@ -117,7 +117,8 @@ async def _steep_dry_run(visit: Visit, meter: RawMeter, spec: Object, steep: Seq
     """Sends `spec` as a dry run that confirms the price increases in `steep`.
 
     If the Meter's annotation still lists one of these prices from an earlier update, the server refuses it
-    until the annotation has been removed. A preview must not do that, so it spells such a price differently.
+    until the annotation has been removed. A preview must not write, so it sends such a price with a leading
+    zero, which makes the confirmation a new one.
     """
     earlier = confirmed_entries(meter)
     spec = spec | {"prices": [respelled(price, earlier) if price in steep else price for price in spec["prices"]]}
