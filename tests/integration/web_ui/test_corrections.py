@@ -3,14 +3,16 @@
 The namespace vision has spent 3 EUR and 2 GiB per hour from 1 to 10 December 2090.
 """
 
+import shlex
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from uuid import uuid4
 
 import pytest
 
+from quotaapi.cli.kubectl_quota.help import EXAMPLES
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_correction, a_quota
@@ -189,3 +191,14 @@ def test_a_size_without_a_suffix_gets_a_warning(site, capsys, amount: str, warns
     assert site.plugin(ADMIN, "correct", *flags) == 0
 
     assert mentions(capsys.readouterr().err, "requests.memory", "suffix") == warns
+
+
+def test_the_helps_example_credits_the_gpu_hours_of_pods(tmp_path: Path) -> None:
+    (words,) = (shlex.split(words) for words in EXAMPLES["correct"] if "gpu" in words)
+    day = datetime.fromisoformat(words[words.index("--date") + 1]).replace(tzinfo=UTC)
+    clock = SetClock(tmp_path / "now", day)
+    with installed(tmp_path, program=clock.program()) as site:
+        site.have(a_claim("train", {"requests.nvidia.com/gpu": "1"}, namespace="vision", binding=None))
+        clock.set(day + timedelta(days=1))
+
+        assert site.plugin(ADMIN, "correct", *words) == 0
