@@ -152,6 +152,7 @@ def test_enter_reviews_an_amount_that_was_edited_after_take_back(site, browser, 
     assert status(site, granted)["granted"] == GRANTED
     browser.press("Confirm")
     assert status(site, granted)["granted"] == GRANTED | {"metrics": {"cpu": "2"}}
+    assert status(site, granted)["message"] == MESSAGE
 
 
 def test_an_edit_before_take_back_does_not_keep_the_grant(site, granted) -> None:
@@ -162,6 +163,17 @@ def test_an_edit_before_take_back_does_not_keep_the_grant(site, granted) -> None
     page.press("Confirm")
 
     assert status(site, granted)["phase"] == "Denied"
+
+
+@pytest.mark.parametrize(("typed", "stored"), [(MESSAGE, None), ("We need them back.", "We need them back.")])
+def test_take_back_only_sends_a_message_that_was_written_for_it(site, granted, typed, stored) -> None:
+    page = Reader(site.url, ADMIN, f"/requests/{granted}/more")
+
+    page.fill({"Message": typed})
+    page.press("Take back")
+    page.press("Confirm")
+
+    assert (status(site, granted)["phase"], status(site, granted).get("message")) == ("Denied", stored)
 
 
 def test_a_size_without_a_suffix_gets_a_warning_before_it_is_granted(site, pending, monkeypatch, capsys) -> None:

@@ -81,7 +81,7 @@ async def ask(visit: Visit) -> Screen:
         budgets=applied_budgets([quota], visit.clock()),
         others=applied_limits(companions(quota, applied)),
         effects=effects,
-        confirmation=confirming.confirmation(visit),
+        confirmation=confirming.confirmation(visit, effects),
     )
 
 
@@ -271,6 +271,9 @@ def _decision(form: Form, request: RawQuotaRequest) -> Object:
         offered = _offered(request)
         if "expirationTime" in decision and form["expirationTime"] == terms_form(offered)["expirationTime"]:
             decision["expirationTime"] = offered["expirationTime"]  # the field does not show the time of day
+    elif is_granted(request) and decision["message"].split() == request["status"].get("message", "").split():
+        # The form was prefilled with this message, which explains the grant and not why it is taken back.
+        decision["message"] = ""
     return decision
 
 
