@@ -110,6 +110,16 @@ def test_prices_keep_their_order_and_only_a_new_row_moves_to_where_it_applies(si
         assert stored_meter(site)["spec"]["prices"] == [CPU | {"nodeLabels": {"zone": "b"}}, CPU, PODS, HIDDEN, CPU]
 
 
+def test_a_price_that_is_removed_and_entered_again_still_applies(site) -> None:
+    for_zone = CPU | {"nodeLabels": {"zone": "a"}}
+    with price_form(site, for_zone, CPU) as page:
+        page.fill({"Remove 1": "on", "Metric 3": "requests.cpu", "Price per hour 3": "0.09", "Node labels 3": "zone=a"})
+
+        page.press("Save")
+
+        assert stored_meter(site)["spec"]["prices"] == [for_zone | {"perHour": "0.09"}, CPU]
+
+
 def test_removing_the_last_price_does_not_bring_a_hidden_one_into_effect(site) -> None:
     with price_form(site, CPU, HIDDEN, CPU) as page:
         page.fill({"Remove 3": "on"})

@@ -62,11 +62,12 @@ def posted_rows(form: Mapping[str, str], meter: RawMeter) -> list[PriceRow]:
     rows = [row for _, row in sorted(found.items()) if "remove" not in row]
     priced = [row for row in rows if "perHour" in row]
     targets = [_target(row) for row in priced]
-    stored = {_target(row) for row in stored_rows(meter)}
+    stored = [_target(row) for row in stored_rows(meter)]
+    hidden = {target for index, target in enumerate(stored) if _target({"metric": target[0]}) in stored[:index]}
 
     def place(index: int) -> tuple[int, bool]:
         general = _target({"metric": priced[index].get("metric", "")})
-        moves = targets[index] not in stored and general in targets and general not in targets[index:]
+        moves = targets[index] not in hidden and general in targets and general not in targets[index:]
         return (targets.index(general), False) if moves else (index, True)
 
     ordered = [priced[index] for index in sorted(range(len(priced)), key=place)]
