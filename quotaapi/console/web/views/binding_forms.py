@@ -11,6 +11,7 @@ are three forms:
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import cast
 
 from aiohttp import web
@@ -123,7 +124,7 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
         accounts=known,
         namespaces=sorted(await pickers.namespaces(visit) or ()),
         effects=effects,
-        confirmation=_confirmation(visit, known),
+        confirmation=_confirmation(visit, known, effects or ()),
     )
 
 
@@ -151,8 +152,9 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
     ]
     changes = [(binding, added) for binding in existing if (added := lacking(binding))]
     has_total = existing and all(map(known.totals_in, existing))
-    doubts = _doubts_about_total(visit, known, secret) if wants_total and not has_total else []
-    must_confirm = (changes or doubts) and visit.form.get("confirm") != _confirmation(visit, known)
+    effects = _doubts_about_total(visit, known, secret) if wants_total and not has_total else []
+    effects += [text for binding, added in changes for text in await _effects(visit, binding, added)]
+    create = None
     if not existing:
         taken = any(other["metadata"]["name"] == secret for other in found)
         binding = new_object(
@@ -161,10 +163,14 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
             secretRef={"namespace": namespace, "name": secret},
             quotas=[{"namespace": namespace, "name": QuotaRef.to(wanted_quota).name} for wanted_quota in lacking({})],
         )
-        query = confirming.DRY_RUN if must_confirm else {}
-        await visit.call("POST", path_of("secretbindings", target_namespace), binding, query=query)
-    if must_confirm:
-        return doubts + [text for binding, added in changes for text in await _effects(visit, binding, added)]
+        create = partial(visit.call, "POST", path_of("secretbindings", target_namespace), binding)
+        # A user who has cleared the checkbox needs no warning that the binding lacks the account's total.
+        if visit.form.get("total"):
+            effects += confirming.warnings(await create(query=confirming.DRY_RUN))
+    if effects and visit.form.get("confirm") != _confirmation(visit, known, effects):
+        return effects
+    if create:
+        await create()
     for binding, added in changes:
         await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, added)])
     raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done=bound")
@@ -194,10 +200,11 @@ def _doubts_about_total(visit: Visit, known: OwnedAccounts, secret: str) -> list
     return []
 
 
-def _confirmation(visit: Visit, known: OwnedAccounts) -> str:
+def _confirmation(visit: Visit, known: OwnedAccounts, effects: Sequence[str]) -> str:
     fields = [visit.form.get(name) for name in ("bindToNamespace", "secretRef.name", "total")]
     total = known.total_for(visit.form.get("secretRef.name", ""))
-    return fingerprint([*fields, total and full_name(total)])
+    # Each further binding or warning adds an effect. Their texts can contain usage, which changes all the time.
+    return fingerprint([*fields, total and full_name(total), len(effects)])
 
 
 async def _effects(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> list[str]:
@@ -261,7 +268,7 @@ async def unbind(visit: Visit) -> Screen:
         raise ConsoleError(f"There is no binding {namespace}/{name} that refers to this quota.", 404)
     await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
     rest = [other for other in quotas_of(binding) if other != quota]
-    confirmation = fingerprint([str(other) for other in rest])
+    confirmation = fingerprint([binding["metadata"]["uid"], *map(str, rest)])
     warnings: list[str] = []
     with visit.attempt():
         if visit.form.get("confirm") == confirmation:

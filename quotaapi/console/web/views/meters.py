@@ -72,7 +72,7 @@ async def prices(visit: Visit) -> Screen:
         clusters=await _cluster_choices(visit, rows),
         may_create=await visit.may("create", "quotas"),
         effects=effects,
-        confirmation=confirming.confirmation(visit),
+        confirmation=confirming.confirmation(visit, effects),
     )
 
 

@@ -19,7 +19,7 @@ from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.client.calls import new_object, path_of
+from quotaapi.console.client.calls import ConsoleError, new_object, path_of
 from quotaapi.console.model.fullness import in_use, of_quota
 from quotaapi.console.model.limits import AppliedBudget
 from quotaapi.console.readers import quota_reader
@@ -41,7 +41,7 @@ from quotaapi.console.web.models.form_fields import (
 )
 from quotaapi.console.web.readers import pickers, present_usage
 from quotaapi.console.web.views import binding_forms
-from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.console.web.visit import Screen, Visit, fingerprint
 
 
 async def create(visit: Visit) -> Screen:
@@ -190,7 +190,7 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
         may_evict=await visit.may(EVICT, "quotas", visit.namespace or namespace, visit.name),
         default_grace_period=DEFAULT_GRACE_PERIOD,
         effects=effects,
-        confirmation=confirming.confirmation(visit),
+        confirmation=confirming.confirmation(visit, effects),
     )
 
 
@@ -219,12 +219,19 @@ async def switch_action(visit: Visit) -> Screen:
     with visit.attempt():
         if visit.posted:
             confirming.require_unchanged(visit, quota)
+        trial = await write(query=confirming.DRY_RUN)
+        effects = [*when_spent_consequences(quota, trial.body), *confirming.warnings(trial)]
+        if visit.posted and confirming.goes_ahead(visit, effects):
             await write()
             done = "warning" if action is Action.WARN else "denying"
             raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done={done}")
-        trial = await write(query=confirming.DRY_RUN)
-        effects = [*when_spent_consequences(quota, trial.body), *confirming.warnings(trial)]
-    return Screen("quota_action", action=action.value, effects=effects, **confirming.version(quota))
+    return Screen(
+        "quota_action",
+        action=action.value,
+        effects=effects,
+        confirmation=confirming.confirmation(visit, effects),
+        **confirming.version(quota),
+    )
 
 
 async def delete(visit: Visit) -> Screen:
@@ -235,12 +242,20 @@ async def delete(visit: Visit) -> Screen:
     warnings: list[str] = []
     is_removed_at_once = False
     with visit.attempt():
+        trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
+        warnings = confirming.warnings(trial)
+        is_removed_at_once = trial.body["kind"] == "Status"
         if visit.posted:
+            if visit.form.get("confirm") != fingerprint([quota["spec"], warnings]):
+                raise ConsoleError("The quota has changed in the meantime. Review it below, and then try again.", 409)
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
             stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
             done = "deleting" if stays else "deleted"
             raise web.HTTPSeeOther(f"/?namespace={visit.namespace}&done={done}")
-        trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
-        warnings = confirming.warnings(trial)
-        is_removed_at_once = trial.body["kind"] == "Status"
-    return Screen("quota_delete", quota=quota, warnings=warnings, is_removed_at_once=is_removed_at_once)
+    return Screen(
+        "quota_delete",
+        quota=quota,
+        warnings=warnings,
+        is_removed_at_once=is_removed_at_once,
+        confirmation=fingerprint([quota["spec"], warnings]),
+    )
