@@ -400,6 +400,16 @@ def test_a_value_with_a_default_cannot_be_left_empty() -> None:
     assert Counter(names) <= Counter(re.findall(r"\w+", done.stderr))
 
 
+def test_a_list_with_a_default_is_only_emptied_by_an_empty_list() -> None:
+    names = ("billingLabels", "readerGroups", "webhookPorts")
+
+    done = helm(dict.fromkeys((*names, "apiServerPorts")) | {"meter": {"builtIn": None}})
+
+    assert done.returncode == 1
+    assert {*names, "apiServerPorts", "builtIn"} <= set(re.findall(r"\w+", done.stderr))
+    assert helm({name: [] for name in names}).returncode == 0
+
+
 def test_an_empty_value_is_allowed_where_it_has_a_meaning() -> None:
     options = ("--set=meter.action=", "--set=meter.prices.pods=null", "--set=resources.limits.memory=null")
 
