@@ -105,6 +105,18 @@ def test_the_latest_snapshot_is_the_newest_of_this_installation(script: Script, 
     assert script.has_called(STOP) is is_restored
 
 
+def test_a_snapshot_from_the_future_is_not_taken_for_the_latest(script: Script) -> None:
+    script.add_backup(1)
+    misdated = script.add_backup(-3)
+
+    done = script.run("latest")
+
+    assert done.returncode == 1
+    assert mentions(done.stderr, misdated, "--list")
+    assert not script.has_called(STOP)
+    assert script.run(misdated).returncode == 0
+
+
 def test_every_call_names_the_context_that_was_printed(script: Script) -> None:
     done = script.run("snapshot.db", CONTEXT="my hub")
 
