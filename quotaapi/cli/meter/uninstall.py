@@ -7,10 +7,12 @@ from typing import Final
 
 from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
 from apis.group import GROUP
+from apis.meta.unstructured import text_at
 from quotaapi.cli.meter import preflight
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import KubeUnavailable, NotServed, Refused
-from quotaapi.kube.objects import remove
+from quotaapi.kube.objects import find_by_list, remove
+from quotaapi.meter.api_resources import CLUSTERS
 from quotaapi.meter.installation.configuration import CONFIGURATIONS, InstallationError
 from quotaapi.meter.installation.uninstall import STILL_RUNNING, installed_for, leave
 
@@ -44,11 +46,16 @@ async def uninstall(options: argparse.Namespace) -> None:
                 "If you keep the server's data, run this command again once the server is registered"
             ) from error
         print(f"claims of cluster {name} released: {released}")
-        if other and not released:
+        if other and not released and not await _is_own_name(server, name, uid):
             raise InstallationError(
                 f"nothing was removed, because the webhook belongs to cluster {other}, not to {name}. "
                 "Check --cluster and --kubeconfig"
             )
+
+
+async def _is_own_name(server: KubeClient, name: str, uid: str) -> bool:
+    """Returns whether the cluster has used this name. If so, another webhook there is no sign of a mistake."""
+    return text_at(await find_by_list(server, CLUSTERS.path(), name), "status", "clusterUID") == uid
 
 
 async def _clear(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str, str]:

@@ -8,6 +8,7 @@ import pytest
 from apis.garden.v1beta1.metering.claim_owners import METER_FINALIZER
 from apis.garden.v1beta1.metering.meter_status import is_ready
 from quotaapi import __version__
+from quotaapi.meter.installation.configuration import CLUSTER_ANNOTATION, CONFIGURATIONS, NAME
 from tests.helpers.clients.api import Answer, Object
 from tests.helpers.facts import mentions
 from tests.helpers.meter.metered_cluster import MeteredCluster
@@ -156,6 +157,14 @@ async def test_uninstalling_with_a_misspelled_name_fails_but_repeating_it_does_n
     assert misspelled.returncode == 1
     assert mentions(misspelled.stderr, "lokal", "local", "--cluster")
     assert [(await uninstall("local")).returncode for _ in range(2)] == [0, 0]
+
+    # In a Shoot, the tenant may have a meter of their own.
+    theirs: Object = {"apiVersion": "admissionregistration.k8s.io/v1", "kind": "ValidatingWebhookConfiguration"}
+    theirs["metadata"] = {"name": NAME, "annotations": {CLUSTER_ANNOTATION: "theirs"}}
+    await metered.kube.request("POST", CONFIGURATIONS, theirs)
+
+    assert (await uninstall("local")).returncode == 0
+    assert (await metered.kube.request("GET", f"{CONFIGURATIONS}/{NAME}")).status == 200
 
 
 @pytest.mark.usefixtures("verified")
