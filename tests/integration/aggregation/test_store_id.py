@@ -92,6 +92,24 @@ async def test_an_empty_etcd_is_refused_until_the_data_is_imported(
     assert await listed(server) == before
 
 
+async def test_a_backup_that_is_restored_into_another_etcd_is_served(
+    server: BehindCluster, etcd: EtcdProcess, tmp_path: Path
+) -> None:
+    file = str(tmp_path / "saved")
+    before = await listed(server)
+    assert await asyncio.to_thread(main, ["backup", file, f"--etcd-servers={etcd.endpoint}"]) == 0
+    server.stop()
+    etcd.kill()
+
+    assert await asyncio.to_thread(main, ["restore", file, f"--data-dir={tmp_path / 'data'}"]) == 0
+    server.arguments.remove("--etcd-servers")
+    server.arguments.remove(etcd.endpoint)
+    server.launch()
+
+    await server.wait_readiness(200)
+    assert await listed(server) == before
+
+
 async def test_a_deleted_prefix_is_refused_until_the_config_map_is_deleted(
     server: BehindCluster, etcd: EtcdProcess, the_cluster: Cluster
 ) -> None:
