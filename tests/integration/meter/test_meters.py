@@ -318,7 +318,7 @@ async def test_a_quota_for_shoots_gets_no_advice_about_pods_before_the_first_pro
 
 
 async def test_a_quota_for_pods_without_a_selector_gets_a_warning(api: Api) -> None:
-    before = await api.create(a_quota(metrics={"requests.cpu": "1"}))
+    before = await api.create(a_quota(scope="project", metrics={"requests.cpu": "1"}))
     await api.have(a_meter())
     after = await api.create(a_quota(name="b", metrics={"requests.cpu": "1"}))
 
