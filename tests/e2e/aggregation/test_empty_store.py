@@ -97,7 +97,9 @@ def test_what_a_shoot_owns_survives_a_restart_without_the_etcd_flag(cluster, etc
         assert report.returncode == 1
         assert mentions(report.stdout, "--etcd-servers", "--data-dir", "delete configmap quotaapi-store")
         assert not mentions(report.stdout, "Start the server")
-    assert mentions(capfd.readouterr().err, "--etcd-servers", "kubectl -n quotaapi delete configmap quotaapi-store")
+        # The server only logs this advice when it next reads the ConfigMap, which can take three seconds.
+        advice = ("--etcd-servers", "kubectl -n quotaapi delete configmap quotaapi-store")
+        cluster.wait(lambda: mentions(capfd.readouterr().err, *advice))
 
     with site.serving(f"--etcd-servers={etcd_url}"):
         cluster.wait(lambda: read_shoot(cluster)[0] == 200)
