@@ -149,18 +149,33 @@ def defaults(sent: Object, ranges: Sequence[Range]) -> Object:
     return {field: values[0] for field, values in choices.items() if values}
 
 
-def unsent_groups(shoot: Object, client: str) -> Groups:
-    """Returns the groups that stay even if `client` omits them."""
-    groups = {worker["name"]: worker for _, worker in workers_of(shoot)}
-    if client != "apply":
-        return groups if client == "strategic" else {}
-    owners: dict[str, set[str]] = {name: set() for name in groups}
-    for entry in shoot["metadata"].get("managedFields", ()):
-        owned = dict_at(entry, "fieldsV1", "f:spec", "f:cloud", "f:aws", "f:workers")
-        for name in groups:
-            if "." in owned.get(f'k:{{"name":"{name}"}}', ()):
-                owners[name].add(entry["manager"])
-    return {name: group for name, group in groups.items() if owners[name] != {"flux"}}
+def merged(shoot: Object, client: str, sent: Groups) -> Groups:
+    """Returns the groups that admission sees. They include the groups and fields that stay if `client` omits them."""
+    stored = {worker["name"]: worker for _, worker in workers_of(shoot)} if client in ("apply", "strategic") else {}
+
+    def stays(name: str, key: str) -> bool:
+        path = ("fieldsV1", "f:spec", "f:cloud", "f:aws", "f:workers", f'k:{{"name":"{name}"}}')
+        entries = shoot["metadata"].get("managedFields", ())
+        return client == "strategic" or {entry["manager"] for entry in entries if key in dict_at(entry, *path)} != {
+            "flux"
+        }
+
+    return sent | {
+        name: {field: value for field, value in group.items() if stays(name, f"f:{field}")} | sent.get(name, {})
+        for name, group in stored.items()
+        if name in sent or stays(name, ".")
+    }
+
+
+def removal_refusal(before: Groups, given: Groups, ranges: Sequence[Range]) -> Refusal | None:
+    """Predicts the refusal of an update that removes a group, and omits too much from another."""
+    staying = [
+        defaults(fields, ranges) | fields if fields.items() <= before[name].items() else fields
+        for name, fields in given.items()
+        if name in before
+    ]
+    is_refused = len(staying) < len(before) and any(FIELDS.keys() - group.keys() for group in staying)
+    return Refusal(403, {"FieldValueRequired"}) if is_refused else None
 
 
 def validation_refusal(before: Groups, sent: Groups, wanted: Groups, *, has_ranges: bool) -> Refusal | None:
@@ -193,11 +208,13 @@ def limit_refusal(before: Groups, wanted: Groups, ranges: Sequence[Range]) -> Re
 async def update(project: Project, client: str, sent: Groups) -> None:
     before = await project.groups()
     ranges = [project.ranges[name] for name in sorted(project.ranges)]
-    wanted = unsent_groups(await project.shoot(), client)
-    for name, fields in sent.items():
-        omitted = before.get(name) or defaults(fields, ranges)
-        wanted[name] = {"name": name} | omitted | fields
-    refusal = validation_refusal(before, sent, wanted, has_ranges=bool(ranges)) or limit_refusal(before, wanted, ranges)
+    given = merged(await project.shoot(), client, sent)
+    wanted = {name: {"name": name} | (before.get(name) or defaults(new, ranges)) | new for name, new in given.items()}
+    refusal = (
+        removal_refusal(before, given, ranges)
+        or validation_refusal(before, sent, wanted, has_ranges=bool(ranges))
+        or limit_refusal(before, wanted, ranges)
+    )
 
     assert await project.send(client, sent) == refusal
     assert await project.groups() == (before if refusal else wanted)
@@ -240,6 +257,7 @@ STEPS = st.one_of(
 @example([("range", "one", Range("gpu", "io1", "20Gi", "max", 8)), ("update", "replace", {"a": {}})])
 @example([("update", "replace", {"a": {MAX: 2}}), ("update", "apply", {"a": {MIN: 5}})])
 @example([("range", "one", Range("gpu", "io1", "20Gi", "max", 8)), ("update", "merge", {"a": {MIN: 3, MAX: 1}})])
+@example([("update", "apply", {"a": {}, "b": a_worker(name="b")}), ("update", "merge", {"a": {MAX: 5}})])
 @example(
     [
         ("range", "one", Range("gpu", "io1", "20Gi", "max", 8)),

@@ -4,15 +4,11 @@ A manifest that relies on a ShootLimitRange's defaults omits those fields in eve
 defaulted again, editing the range would resize running clusters. So defaults are only for new groups, as in Gardener.
 """
 
-from typing import Any, Final
+from collections.abc import Iterator
 
 from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, provider_of, workers_of
-from apis.meta.fieldmanager.apply import LAST_APPLIED, last_applied
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import at, text_at
 from apis.meta.values import Object
-
-_HELM_RELEASE: Final = "meta.helm.sh/release-name"
-"""Helm adds this annotation to a patch that it has computed from a whole manifest."""
 
 
 def keep_values(shoot: Object, old: Object) -> list[str]:
@@ -36,37 +32,41 @@ def keep_values(shoot: Object, old: Object) -> list[str]:
     return contradicted
 
 
-def omitted_from_merge_patch(patch: Object, old: Object) -> list[str]:
-    """Returns the path of each required field that a JSON merge patch omits from an existing worker group.
+def omitted_values(shoot: Object, defaulted: Object, old: Object) -> Iterator[tuple[str, str]]:
+    """Yields the path of each value that `keep_values` would fill in, and a text such as `web.volumeSize=20Gi`.
 
-    Such a patch replaces the whole list, so keeping the values would hide that it removes everything else. A whole
-    manifest is meant to replace the list, so the result is empty for one.
+    For a group that the update doesn't change, it skips the fields that `defaulted` has.
     """
     required = required_fields(old)
-    stored = {worker["name"] for _, worker in workers_of(old)}
-    existing = [(path, worker) for path, worker in workers_of(patch) if text_at(worker, "name") in stored]
-    omitted = [f"{path}.{field}" for path, worker in existing for field in required if worker.get(field) is None]
-    return omitted if omitted and not _is_from_manifest(patch, old) else []
+    stored = {worker["name"]: worker for _, worker in workers_of(old)}
+    for (path, worker), (_, completed) in zip(workers_of(shoot), workers_of(defaulted), strict=True):
+        if before := stored.get(text_at(worker, "name")):
+            is_changed = any(value not in (None, before.get(field)) for field, value in worker.items())
+            omitted = (field for field in required if (worker if is_changed else completed).get(field) is None)
+            yield from ((f"{path}.{field}", f"{before['name']}.{field}={before[field]}") for field in omitted)
 
 
-def _is_from_manifest(patch: Object, old: Object) -> bool:
-    annotations = dict_at(patch, "metadata", "annotations")
-    # `kubectl apply` only sends its annotation if that changes. Other clients may send back the one that they read.
-    manifest = text_at(annotations, LAST_APPLIED)
-    if annotations.get(_HELM_RELEASE) or manifest not in ("", text_at(old, "metadata", "annotations", LAST_APPLIED)):
-        return True
-    # Every manifest has a profile, but it can't be changed, so a patch of single fields has no reason to include it.
-    if text_at(patch, "spec", "cloud", "profile"):
-        return True
-    # If the same manifest is applied again, kubectl leaves its annotation out of the patch. It may also drop nulls.
-    applied = last_applied(old)
-    return workers_of(patch) in (workers_of(applied), workers_of(_without_nulls(applied)))
+def removed_parts(shoot: Object, old: Object) -> Iterator[str]:
+    """Names the worker groups and the optional fields that an update removes, such as `db` and `web.taints`.
+
+    It doesn't name nested fields, because repeating a long key for each of them could take gigabytes.
+    """
+    required = required_fields(old)
+    staying = {text_at(worker, "name"): worker for _, worker in workers_of(shoot)}
+    for _, before in workers_of(old):
+        name = before["name"]
+        if (worker := staying.get(name)) is None:
+            yield name
+            continue
+        for field, value in before.items():
+            if field not in required and _loses(value, worker.get(field)):
+                yield f"{name}.{field}" if worker.get(field) is None else f"a part of {name}.{field}"
 
 
-def _without_nulls(value: Any) -> Any:
-    if isinstance(value, dict):
-        return {key: _without_nulls(item) for key, item in value.items() if item is not None}
-    return [_without_nulls(item) for item in value] if isinstance(value, list) else value
+def _loses(old: object, new: object) -> bool:
+    if new is None:
+        return old is not None
+    return type(old) is dict and any(_loses(value, at(new, key)) for key, value in old.items())
 
 
 def required_fields(shoot: Object) -> tuple[str, ...]:

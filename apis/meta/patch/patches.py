@@ -37,8 +37,6 @@ class Patch:
     """The paths of duplicate fields in the patch itself."""
     size: int = 0
     """An estimate of how expensive `apply` is. It takes about as long as processing this many bytes of JSON."""
-    merge_body: Object | None = None
-    """The body of a JSON merge patch, or None for another type of patch."""
 
 
 def parse_merge_patch(data: bytes) -> Patch:
@@ -48,7 +46,7 @@ def parse_merge_patch(data: bytes) -> Patch:
         raise _mistyped(decoded.value, "map[string]interface {}")
     changes = decoded.value
     # The result is nested no deeper than the object or the patch, so its depth needs no check.
-    return Patch(lambda old: merge(old, detached(changes)), decoded.duplicates, decoded.size, changes)
+    return Patch(lambda old: merge(old, detached(changes)), decoded.duplicates, decoded.size)
 
 
 def merge(target: Any, patch: Any) -> Any:

@@ -19,7 +19,6 @@ class WriteOptions:
     * `sent` contains the fieldManager and fieldValidation parameters as the client sent them. Admission sees
       these rather than the defaulted values.
     * `may_send_status` lets a create keep its status, if `Resource.keeps_sent_status` agrees.
-    * `merge_patch` is the request's body if that is a JSON merge patch.
     """
 
     dry_run: bool = False
@@ -28,7 +27,6 @@ class WriteOptions:
     force: bool = False
     sent: Object = field(default_factory=dict, compare=False)
     may_send_status: bool = False
-    merge_patch: Object | None = field(default=None, compare=False)
 
     def to_object(self, operation: str) -> Object:
         """Returns the options as a Kubernetes object, as required by `admission.attributes.OperationOptions`."""

@@ -119,7 +119,8 @@ def test_hibernating_with_apply_keeps_another_clients_group(project: Project) ->
     assert "warning" not in told.lower()
 
 
-def test_a_merge_patch_of_one_field_removes_no_group(project: Project) -> None:
+def test_a_merge_patch_of_one_field_removes_no_group(own_project: Project) -> None:
+    project = own_project
     groups = [a_worker(name="web"), a_worker(name="db")]
     project.deploy("apply", project.manifest(*groups))
     patch = {"spec": {"cloud": {"aws": {"workers": [{"name": "web", "autoScalerMax": 3}]}}}}
@@ -130,14 +131,28 @@ def test_a_merge_patch_of_one_field_removes_no_group(project: Project) -> None:
     assert workers(project.shoot()) == groups
 
 
+@pytest.mark.parametrize("tool", ["force", "server-side", "replace", "helm", "helm-client-side"])
+def test_a_manifest_with_a_partial_list_removes_no_group(own_project: Project, tool: str) -> None:
+    """A kustomize patch or a file of Helm values that names one field results in such a manifest."""
+    project = own_project
+    groups = [a_worker(name="web"), a_worker(name="db")]
+    project.deploy("apply" if tool == "replace" else tool, project.manifest(*groups))
+
+    told = project.deploy(tool, project.manifest({"name": "web", "autoScalerMax": 3}), status=1)
+
+    assert mentions(told, "forbidden", "would remove db", "web.machineType=small"), told
+    assert workers(project.shoot()) == groups
+
+
 @pytest.mark.parametrize("tool", ["apply", "server-side", "replace", "helm", "helm-client-side"])
 def test_a_manifest_that_relies_on_defaults_can_remove_a_group(project: Project, tool: str) -> None:
     stored = set_range(project, 2)
     project.deploy("apply" if tool == "replace" else tool, project.manifest(BARE, {"name": "db"}))
-    project.cluster.kubectl("delete", "shootlimitrange", "range", "-n", project.name)
+    set_range(project, 3, machine="gpu")
 
-    project.deploy(tool, project.manifest(BARE))
+    told = project.deploy(tool, project.manifest(BARE))
 
+    assert mentions(told, "removes", "db"), told
     assert workers(project.shoot()) == [stored]
 
 

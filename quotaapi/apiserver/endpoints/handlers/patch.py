@@ -1,7 +1,6 @@
 """Handles PATCH requests for an object or its status. The body's media type determines the type of patch."""
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Final
 
 from aiohttp import web
@@ -56,7 +55,7 @@ async def patch(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse:
             info.namespace,
             info.name,
             parsed.apply,
-            replace(options, merge_patch=parsed.merge_body),
+            options,
             subresource=info.subresource,
             size=parsed.size,
         )
