@@ -98,11 +98,21 @@ def _subjects(usage: ShootUsage, old: ShootUsage | None, old_workers: Sequence[i
             for index, (item, at) in enumerate(zip(new, indexes, strict=True))
         ]
 
+    workers = paired(usage.workers, old.workers if old else ())
+    machines = paired(usage.machines, old.machines if old else ())
     return {
         "Shoot": [(None, usage.shoot, old.shoot if old else None)],
-        "Worker": paired(usage.workers, old.workers if old else ()),
-        "Machine": paired(usage.machines, old.machines if old else ()),
+        "Worker": workers,
+        # The machines that a group gains are new, like the pods that a ReplicaSet gains.
+        "Machine": [
+            (index, machine, None if _gains_machines(group, was) else before)
+            for (index, machine, before), (_, group, was) in zip(machines, workers, strict=True)
+        ],
     }
+
+
+def _gains_machines(group: ResourceUsage, old: ResourceUsage | None) -> bool:
+    return old is None or group.limits.get("machines", 0) > old.limits.get("machines", 0)
 
 
 def _violations(limit: LimitRangeItem, usage: ResourceUsage, old: ResourceUsage | None) -> Iterator[str]:

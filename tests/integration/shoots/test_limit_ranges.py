@@ -109,6 +109,17 @@ async def test_a_new_maximum_blocks_only_what_grows_beyond_it(api: Api) -> None:
     assert await api.used("garden-trial", "quota") == {"cpu": "10"}
 
 
+async def test_a_group_of_machines_above_a_new_maximum_cannot_grow(api: Api) -> None:
+    await prepare(api)
+    limit = {"type": "Machine", "max": {"cpu": "1"}}
+    await api.have(a_shoot(workers=[a_worker(maximum=3)]), a_range("small", limit))
+
+    async def resize(maximum: int) -> int:
+        return (await api.patch("Shoot", "garden-dev", "shoot", a_shoot(workers=[a_worker(maximum=maximum)]))).status
+
+    assert [await resize(4), await resize(2)] == [403, 200]
+
+
 async def test_ranges_that_contradict_each_other_are_stored_with_a_warning(api: Api, server: ServerProcess) -> None:
     await api.have(a_range("least", workers(min="5")))
     most = a_range("most", workers(max="3"))
