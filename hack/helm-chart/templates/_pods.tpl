@@ -120,6 +120,7 @@ template:
       {{- include "quotaapi.image" $root | nindent 6 }}
       args:
       - install-meters
+      - --prune
       - --action={{ $root.Values.meter.action }}
       - --failure-policy={{ $root.Values.meter.failurePolicy }}
       - {{ print "--prices=" (toJson $root.Values.meter.prices) | quote }}

@@ -92,6 +92,8 @@ def test_a_run_by_hand_changes_only_what_it_names(own_server: ServerProcess) -> 
 
     assert after("--action=Warn") == ("Warn", "Ignore", cpu_price("1"))
     assert after() == ("Warn", "Ignore", cpu_price("1"))
+    empty = ("--action=", "--failure-policy=", "--prices={}", "--confirm-prices=", "--metered-cluster=")
+    assert after(*empty) == ("Warn", "Ignore", cpu_price("1"))
     assert after("--action=Deny", "--failure-policy=Fail", "--prices={}") == ("Deny", "Fail", cpu_price("1"))
 
     steep = f"--prices={encode({'pods': cpu_price('50')}).decode()}"
