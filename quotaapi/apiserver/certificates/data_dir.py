@@ -16,6 +16,7 @@ Someone else's files with these names are never overwritten, because a private k
 import ipaddress
 import os
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
@@ -28,7 +29,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from apis.meta.encoding import codec
-from apis.meta.unstructured import list_at
+from apis.meta.unstructured import list_at, text_at
 from apis.meta.user import MASTERS
 from apis.meta.values import Object
 from quotaapi.https.pki import (
@@ -44,6 +45,7 @@ from quotaapi.https.pki import (
 )
 
 _ADMIN = LeafTemplate(subject("admin", MASTERS), (ExtendedKeyUsageOID.CLIENT_AUTH,))
+_STORE_ID = "quotaapi-store-id"
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,8 +121,26 @@ def is_own_certificate(pem: bytes) -> bool:
 
 def users_in(kubeconfig: Path) -> Sequence[Object]:
     """Returns the entries of a kubeconfig's `users`, or none if the file is malformed. Raises OSError."""
+    return _entries(kubeconfig, "users")
+
+
+def with_store_id_namespace(kubeconfig: Object, namespace: str) -> Object:
+    """Adds the default of `--store-id-namespace` to a kubeconfig, as an extension, which other programs ignore."""
+    return kubeconfig | {"extensions": [{"name": _STORE_ID, "extension": {"namespace": namespace}}]}
+
+
+def store_id_namespace_in(kubeconfig: Path) -> str:
+    """Returns the namespace that `with_store_id_namespace` has added, or an empty string."""
+    with suppress(OSError):  # It is reported along with the other unreadable files.
+        if kubeconfig.is_file():  # A pipe can only be read once.
+            found = {text_at(entry, "name"): entry for entry in _entries(kubeconfig, "extensions")}
+            return text_at(found, _STORE_ID, "extension", "namespace")
+    return ""
+
+
+def _entries(kubeconfig: Path, field: str) -> Sequence[Object]:
     try:
-        return list_at(codec.decode_yaml(kubeconfig.read_bytes()).value, "users")
+        return list_at(codec.decode_yaml(kubeconfig.read_bytes()).value, field)
     except codec.DecodeError:
         return ()
 

@@ -24,6 +24,11 @@ def announce(config: Config, port: int) -> None:
     if config.delegated:
         credentials = config.kubeconfig or "the pod's service account"
         _log.info("delegating authentication, authorization and namespaces to kube-apiserver (%s)", credentials)
+        if not config.store_id_namespace:
+            _log.warning(
+                "nothing keeps this server from serving an empty store, and Kubernetes would then delete what Shoots "
+                "own: set --store-id-namespace, or use the kubeconfig that `quotaapi register --data-dir` writes"
+            )
         text += ", behind kube-apiserver"
     else:
         _log.warning("stand-alone: namespaces and secrets do not have to exist")
