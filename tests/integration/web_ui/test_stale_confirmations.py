@@ -4,7 +4,7 @@ import pytest
 
 from apis.meta.clock import utc_now
 from tests.helpers.clients.api import Object
-from tests.helpers.objects.builders import a_binding, a_correction, a_quota, a_shoot
+from tests.helpers.objects.builders import a_binding, a_claim, a_correction, a_quota, a_shoot
 from tests.helpers.ui.form_setup import home, items
 from tests.helpers.ui.installation import ADMIN, Installation
 from tests.helpers.ui.notices import EFFECT, WARNING
@@ -48,6 +48,47 @@ def test_a_budget_that_was_spent_after_the_review_is_shown_before_it_evicts(site
     spend(site, home, "1")
     page.press(button)
     assert items(site, home, "quotas")[0]["spec"]["action"] == "Deny"
+
+
+def test_a_warning_that_replaces_another_is_shown(site, home) -> None:
+    site.cluster.add_namespace(f"{home}-team", labels={"team": home})
+    site.have(team_quota(home, budget=BUDGET, action="Warn"))
+    site.have(a_claim("job", {"cost": "9"}, namespace=f"{home}-team", binding=None))
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/quota/action")
+    page.shows(WARNING, "already exceeded")
+    site.api("DELETE", f"namespaces/{home}-team/quotaclaims/job").raise_for_status()
+    spend(site, home, "150")
+
+    page.press("Switch to Deny")
+
+    assert items(site, home, "quotas")[0]["spec"]["action"] == "Warn"
+    page.shows(WARNING, "already spent")
+
+
+def test_a_warning_that_has_gone_needs_no_second_review(site, home) -> None:
+    site.cluster.add_namespace(f"{home}-team", labels={"team": home})
+    site.have(team_quota(home, budget=BUDGET, action="Warn"))
+    site.have(a_claim("job", {"cost": "9"}, namespace=f"{home}-team", binding=None))
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/quota/action")
+    page.shows(WARNING, "already exceeded")
+    site.api("DELETE", f"namespaces/{home}-team/quotaclaims/job").raise_for_status()
+
+    page.press("Switch to Deny")
+
+    assert items(site, home, "quotas")[0]["spec"]["action"] == "Deny"
+
+
+def test_a_new_quota_is_reviewed_again_if_it_would_select_another_namespace(site, home) -> None:
+    site.cluster.add_namespace(f"{home}-1", labels={"team": home})
+    page = Reader(site.url, ADMIN, "/quotas/new")
+    page.fill({"Name": "quota", "Namespace": home, "Labels of the namespaces": f"team={home}", "pods": "5"})
+    page.press("Continue")
+    site.cluster.add_namespace(f"{home}-2", labels={"team": home})
+
+    page.press("Create this quota")
+
+    assert items(site, home, "quotas") == []
+    page.shows(EFFECT, f"{home}-2")
 
 
 def test_a_new_quota_is_reviewed_again_under_another_name(site, home) -> None:

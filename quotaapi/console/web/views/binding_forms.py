@@ -167,7 +167,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
         # A user who has cleared the checkbox needs no warning that the binding lacks the account's total.
         if visit.form.get("total"):
             effects += confirming.warnings(await create(query=confirming.DRY_RUN))
-    if effects and visit.form.get("confirm") != _confirmation(visit, known, effects):
+    if effects and not confirming.is_confirmed(visit, _confirmation(visit, known, effects)):
         return effects
     if create:
         await create()
@@ -203,8 +203,7 @@ def _doubts_about_total(visit: Visit, known: OwnedAccounts, secret: str) -> list
 def _confirmation(visit: Visit, known: OwnedAccounts, effects: Sequence[str]) -> str:
     fields = [visit.form.get(name) for name in ("bindToNamespace", "secretRef.name", "total")]
     total = known.total_for(visit.form.get("secretRef.name", ""))
-    # Each further binding or warning adds an effect. Their texts can contain usage, which changes all the time.
-    return fingerprint([*fields, total and full_name(total), len(effects)])
+    return confirming.fingerprints([*fields, total and full_name(total)], effects)
 
 
 async def _effects(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> list[str]:
