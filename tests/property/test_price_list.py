@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from admission.meter_pricing.price_list import MeterPrices
-from apis.garden.v1beta1.metering.meter_prices import increase_errors
+from apis.garden.v1beta1.metering.meter_prices import steep_increases
 from apis.meta.values import Object
 
 KEYS = "abc"
@@ -67,6 +67,6 @@ def test_a_confirmation_is_needed_exactly_if_a_rate_rises_steeply_on_some_node(o
         for metric in METRICS
     )
 
-    errors = increase_errors({"spec": {"prices": new}}, {"spec": {"prices": old}})
+    increases = steep_increases({"spec": {"prices": new}}, {"spec": {"prices": old}})
 
-    assert bool(list(errors)) == is_steep
+    assert bool(list(increases)) == is_steep

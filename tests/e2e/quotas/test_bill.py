@@ -130,7 +130,7 @@ def test_the_bill_is_complete_and_can_be_corrected(
     start_pod(cluster, home, 1)
     cluster.wait(lambda: finance.costs()[home] > before[home])
     wrong = team.meter(prices=[{"metric": GPU, "perHour": "25000000"}])
-    wrong["metadata"]["annotations"] = {"confirmation.garden.sapcloud.io/prices": f"{GPU}=25000000"}
+    wrong["metadata"]["annotations"] = {"confirmation.garden.sapcloud.io/prices": f"{GPU}=2.50:25000000"}
     metering.enforce(wrong)
     cluster.wait(lambda: finance.costs()[home] > 2 * BUDGET)
     stop_pods(team)

@@ -76,7 +76,7 @@ def test_helm_owns_the_values_that_it_sets_and_no_others(own_server: ServerProce
     assert run_jobs(own_server, steep, CHECK, INSTALL) == [1, 1]
     for _ in range(2):
         edit(own_server, prices=cpu_price("0.05"))
-        assert upgrade(**steep, action="Warn", confirmPrices="requests.cpu=5") == ("Warn", cpu_price("5"))
+        assert upgrade(**steep, action="Warn", confirmPrices="requests.cpu=0.05:5") == ("Warn", cpu_price("5"))
 
     assert upgrade() == ("Deny", [])
     assert own_server.request("GET", PODS).json()["spec"]["namespaceSelector"] == selector
@@ -98,7 +98,7 @@ def test_a_run_by_hand_changes_only_what_it_names(own_server: ServerProcess) -> 
 
     steep = f"--prices={encode({'pods': cpu_price('50')}).decode()}"
     assert run_by_hand(own_server, "pods", steep) == 1
-    assert after(steep, "--confirm-prices=requests.cpu=50") == ("Deny", "Fail", cpu_price("50"))
+    assert after(steep, "--confirm-prices=requests.cpu=1:50") == ("Deny", "Fail", cpu_price("50"))
     assert after('--prices={"pods": null}') == ("Deny", "Fail", [])
 
 

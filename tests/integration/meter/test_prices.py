@@ -241,7 +241,7 @@ async def test_requests_that_count_twice_get_a_warning(api: Api, spec: Object, w
         await api.delete_object(first)
 
 
-async def test_a_manifest_can_keep_its_confirmation_but_not_use_it_twice(api: Api) -> None:
+async def test_a_manifest_can_keep_its_confirmation_but_not_use_it_for_another_increase(api: Api) -> None:
     async def apply(price: str, confirmation: str = "") -> int:
         meter = a_meter(action="Warn", prices=[CPU | {"perHour": price}])
         if confirmation:
@@ -252,10 +252,10 @@ async def test_a_manifest_can_keep_its_confirmation_but_not_use_it_twice(api: Ap
 
     assert await apply("0.04") == 201
     assert await apply("4") == 422
-    assert await apply("4", "requests.cpu=4") == 200
-    assert await apply("4", "requests.cpu=4") == 200
-    assert await apply("0.04", "requests.cpu=4") == 200
-    assert await apply("4", "requests.cpu=4") == 422
+    assert await apply("4", "requests.cpu=0.04:4") == 200
+    assert await apply("4", "requests.cpu=0.04:4") == 200
+    assert await apply("0.05", "requests.cpu=0.04:4") == 200
+    assert await apply("4", "requests.cpu=0.04:4") == 422
 
 
 async def test_a_meter_uses_the_prices_of_its_own_cluster(metered: MeteredCluster) -> None:

@@ -137,7 +137,7 @@ def test_a_steep_price_that_was_confirmed_earlier_is_previewed_in_full_without_a
         site.have(a_claim("web", amounts, namespace=home, binding=None, objectRef=pod))
         running = {"status": {"running": amounts}}
         site.api("PATCH", f"namespaces/{home}/quotaclaims/web/status", running).raise_for_status()
-        annotations = {PRICE_CONFIRMATION: "requests.cpu=7"}
+        annotations = {PRICE_CONFIRMATION: "requests.cpu=0.04:7"}
         before = site.api("PATCH", "meters/pods", {"metadata": {"annotations": annotations}}).json()
         page.fill({"Price per hour 1": "7"})
 

@@ -2,22 +2,22 @@
 
 A new price immediately applies to everything that is running, so a misplaced decimal point can spend a
 month's budget in seconds. The confirmation is an annotation, because every tool can write one. (Deleting a
-Shoot is confirmed in the same way.) The annotation lists the new prices, separated by commas:
+Shoot is confirmed in the same way.) The annotation lists each old and new price, separated by commas:
 
-    confirmation.garden.sapcloud.io/prices: requests.cpu=0.5,requests.memory=0.06/1Gi
+    confirmation.garden.sapcloud.io/prices: requests.cpu=0.04:0.5,requests.memory=0.005/1Gi:0.06/1Gi
 
-An entry only counts in the request that adds it. It is therefore safe to leave the annotation in a manifest:
-it won't confirm a later increase, even one to the same price.
+An entry that is left in a manifest can only confirm the very same increase again.
 """
 
+from collections.abc import Iterable, Iterator
 from fractions import Fraction
-from typing import Final
+from typing import Final, NamedTuple
 
 from apis.group import GROUP
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError, go_quote
 from apis.meta.unstructured import text_at
-from apis.meta.values import Object, ReadOnlyObject
+from apis.meta.values import Object
 
 PRICE_CONFIRMATION: Final = f"confirmation.{GROUP}/prices"
 
@@ -34,41 +34,29 @@ def is_steep(old_rate: Fraction | int, new_rate: Fraction | int) -> bool:
     return new_rate > _MAX_FACTOR * old_rate
 
 
-def confirmation_entry(name: str, price: str) -> str:
-    """Returns the annotation entry that confirms a new price for a metric, machine type or volume type."""
-    return f"{name}={price}".replace(",", "")
+class SteepIncrease(NamedTuple):
+    """A price at `path` that rises more than tenfold. `name` is its metric, machine type or volume type."""
+
+    path: str
+    name: str
+    old_price: str
+    new_price: str
+
+    @property
+    def entry(self) -> str:
+        """The annotation entry that confirms the increase."""
+        return f"{self.name}={self.old_price}:{self.new_price}".replace(",", "")
 
 
-def confirmation_errors(
-    path: str, name: str, *, old_price: str, new_price: str, new: Object, old: Object
-) -> list[FieldError]:
-    """Returns an error unless the update confirms the new price at `path`.
-
-    Call this for a price that rises more than tenfold.
-
-    The error has the type `FieldValueForbidden`. No other error about a price's amount has this type, so
-    clients can tell that a confirmation is needed.
-    """
-    entry = confirmation_entry(name, new_price)
-    if entry in confirmed_entries(old):
-        next_step = (
-            f"The annotation {PRICE_CONFIRMATION} already had the entry {go_quote(entry)}, so it does not "
-            "confirm this change. If the new price is right, remove the annotation, then add it again"
-        )
-    elif entry in confirmed_entries(new):
-        return []
-    else:
-        next_step = (
-            f"If the new price is right, add {go_quote(entry)} to the comma-separated annotation {PRICE_CONFIRMATION}"
-        )
-    detail = (
-        f"the price of {name} would rise more than tenfold, from {old_price} to {new_price}. "
-        f"{next_step} in the same request as the price"
-    )
-    return [field_errors.forbidden(path, detail)]
-
-
-def confirmed_entries(obj: ReadOnlyObject) -> set[str]:
-    """Returns the entries in the price confirmation annotation of a Meter or CloudProfile."""
-    annotation = text_at(obj, "metadata", "annotations", PRICE_CONFIRMATION)
-    return {entry.strip() for entry in annotation.split(",")}
+def confirmation_errors(increases: Iterable[SteepIncrease], new: Object) -> Iterator[FieldError]:
+    """Yields an error for each increase that the annotation of a Meter or CloudProfile doesn't confirm."""
+    annotation = text_at(new, "metadata", "annotations", PRICE_CONFIRMATION)
+    confirmed = {entry.strip() for entry in annotation.split(",")}
+    for rise in increases:
+        if rise.entry not in confirmed:
+            yield field_errors.forbidden(
+                rise.path,
+                f"the price of {rise.name} would rise more than tenfold, from {rise.old_price} to {rise.new_price}. "
+                f"If the new price is right, add {go_quote(rise.entry)} to the comma-separated annotation "
+                f"{PRICE_CONFIRMATION}",
+            )

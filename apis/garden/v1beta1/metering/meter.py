@@ -9,10 +9,11 @@ from typing import Final
 
 from apis.garden.v1beta1.common.label_selector import label_selector, selector_errors
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS
+from apis.garden.v1beta1.common.price_confirmation import confirmation_errors
 from apis.garden.v1beta1.metering.claim_owners import meter_name as meter_name
 from apis.garden.v1beta1.metering.meter_access import secret_errors
 from apis.garden.v1beta1.metering.meter_charges import CHARGES, PAUSED_IF, REFERENCES, VARIABLES, charge_errors
-from apis.garden.v1beta1.metering.meter_prices import PRICES, increase_errors, price_errors, price_warnings
+from apis.garden.v1beta1.metering.meter_prices import PRICES, price_errors, price_warnings, steep_increases
 from apis.garden.v1beta1.metering.meter_status import NO_CLUSTER, STATUS, derived_ready, ready_condition
 from apis.garden.v1beta1.metering.metered_resources import name_errors, name_warnings
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
@@ -169,7 +170,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     of_pods = text_at(new, "metadata", "name") == PODS
     yield from price_errors(list_at(new, "spec", "prices"), of_pods=of_pods)
     if old is not None:
-        yield from increase_errors(new, old)
+        yield from confirmation_errors(steep_increases(new, old), new)
     yield from _gpu_weight_errors(dict_at(new, "spec", "gpuWeights"), of_pods=of_pods)
 
 

@@ -11,7 +11,7 @@ from apis.garden.v1beta1.common.amounts import is_size, parsed_nanos
 from apis.garden.v1beta1.common.fields import metric_hint
 from apis.garden.v1beta1.common.label_selector import label_errors
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
-from apis.garden.v1beta1.common.price_confirmation import CONFIRMATION_DOC, confirmation_errors, is_steep
+from apis.garden.v1beta1.common.price_confirmation import CONFIRMATION_DOC, SteepIncrease, is_steep
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.common_fields import object_name
@@ -133,8 +133,8 @@ class _Entry(NamedTuple):
     text: str
 
 
-def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
-    """Yields an error for each price in a Meter that rises more than tenfold, unless the update confirms it.
+def steep_increases(new: Object, old: Object) -> Iterator[SteepIncrease]:
+    """Yields the prices in a Meter that rise more than tenfold.
 
     A metric can have several entries in `spec.prices`, for nodes with different labels. A node gets the price
     of the first entry that matches it. So a price can also rise because entries are added, removed or
@@ -149,10 +149,7 @@ def increase_errors(new: Object, old: Object) -> Iterator[FieldError]:
     for metric, entries in _entries_by_metric(new).items():
         for entry in entries:
             if replaced := _steeply_replaced(entry, entries, old_entries.get(metric, [])):
-                path = f"spec.prices[{entry.position}].perHour"
-                yield from confirmation_errors(
-                    path, metric, old_price=replaced.text, new_price=entry.text, new=new, old=old
-                )
+                yield SteepIncrease(f"spec.prices[{entry.position}].perHour", metric, replaced.text, entry.text)
 
 
 def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:

@@ -4,17 +4,14 @@ A row maps field names, which are the same as in `spec.prices`, to the text that
 """
 
 import re
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.metric_names import canonical_name
-from apis.garden.v1beta1.common.price_confirmation import confirmation_entry
 from apis.garden.v1beta1.metering.meter import PODS, VOLUME_CLAIMS
-from apis.garden.v1beta1.metering.meter_prices import price_text
 from apis.garden.v1beta1.wire.meter import RawMeter
-from apis.meta.field_errors import ErrorType
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.text.names import metric_word
@@ -89,36 +86,6 @@ def prices_of(rows: Sequence[PriceRow]) -> list[Object]:
     Each price has the same index as its row, so that an error about a price points at the right form field.
     """
     return [_price(row, f"spec.prices[{at}]") for at, row in enumerate(rows) if "perHour" in row]
-
-
-def unconfirmed_prices(prices: Sequence[Object], causes: Sequence[Object]) -> list[Object]:
-    """Returns the prices that the server rejected because they rise steeply and haven't been confirmed.
-
-    To catch typing mistakes, the server requires a confirmation if a price rises more than tenfold. `causes`
-    are the causes of the server's error. If any of them reports a different problem, the result is empty,
-    because confirming wouldn't be enough.
-    """
-    by_path = {f"spec.prices[{index}].perHour": price for index, price in enumerate(prices)}
-    paths = [text_at(cause, "field") for cause in causes]
-    is_forbidden = all(text_at(cause, "reason") == ErrorType.FORBIDDEN for cause in causes)
-    if is_forbidden and by_path.keys() >= set(paths):
-        return [by_path[path] for path in paths]
-    return []
-
-
-def confirmation_of(price: Object) -> str:
-    """Returns the text that confirms a steep price increase, such as `requests.cpu=0.5`.
-
-    The server looks for this text in an annotation on the Meter.
-    """
-    return confirmation_entry(canonical_name(price["metric"]), price_text(price))
-
-
-def respelled(price: Object, confirmed: Container[str]) -> Object:
-    """Pads a price with leading zeros until its confirmation differs from all those in `confirmed`."""
-    while confirmation_of(price) in confirmed:
-        price = price | {"perHour": "0" + price["perHour"].removeprefix("+")}
-    return price
 
 
 def increase_text(price: Object, currency: str) -> str:

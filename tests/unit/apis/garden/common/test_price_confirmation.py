@@ -45,25 +45,25 @@ def test_a_price_for_a_size_needs_a_unit_unless_it_is_zero(metric: str) -> None:
 @pytest.mark.parametrize(
     ("old", "new", "entry"),
     [
-        ([price("1")], [price("10.01")], "requests.cpu=10.01"),
-        ([price(0.5)], [price(5.5)], "requests.cpu=5.5"),
-        ([price("0")], [price("0.01")], "requests.cpu=0.01"),
+        ([price("1")], [price("10.01")], "requests.cpu=1:10.01"),
+        ([price(0.5)], [price(5.5)], "requests.cpu=0.5:5.5"),
+        ([price("0")], [price("0.01")], "requests.cpu=0:0.01"),
         (
             [price("1", "requests.ephemeral-storage", "1Gi")],
             [price("1", "ephemeral-storage", "1Mi")],
-            "requests.ephemeral-storage=1/1Mi",
+            "requests.ephemeral-storage=1/1Gi:1/1Mi",
         ),
-        ([price("1")], [price("11", pool="a"), price("1")], "requests.cpu=11"),
-        ([price("1", pool="a"), price("11")], [price("11")], "requests.cpu=11"),
+        ([price("1")], [price("11", pool="a"), price("1")], "requests.cpu=1:11"),
+        ([price("1", pool="a"), price("11")], [price("11")], "requests.cpu=1:11"),
         (
             [price("1", pool="a"), price("11", zone="b"), price("5")],
             [price("11", zone="b"), price("1", pool="a"), price("5")],
-            "requests.cpu=11",
+            "requests.cpu=1:11",
         ),
     ],
     ids=["amount", "numbers", "from zero", "unit", "added", "removed", "reordered"],
 )
-def test_a_steep_increase_needs_its_own_new_confirmation(old, new, entry: str) -> None:
+def test_a_steep_increase_needs_its_own_confirmation(old, new, entry: str) -> None:
     before = a_meter(prices=old)
     after = a_meter(prices=new)
     refused = ["spec.prices[0].perHour"]
@@ -71,8 +71,8 @@ def test_a_steep_increase_needs_its_own_new_confirmation(old, new, entry: str) -
     assert refused_fields(after, before) == refused
     assert refused_fields(confirmed(after, "true"), before) == refused
     assert refused_fields(confirmed(after, f"{entry}0"), before) == refused
-    assert refused_fields(confirmed(after, f"pods=1, {entry}"), confirmed(before, entry)) == refused
-    assert refused_fields(confirmed(after, f"pods=1, {entry}"), confirmed(before, "pods=1")) == []
+    assert refused_fields(confirmed(after, entry.replace("=", "=2")), before) == refused
+    assert refused_fields(confirmed(after, f"pods=1:20, {entry}"), before) == []
 
 
 @pytest.mark.parametrize(
@@ -100,5 +100,5 @@ def test_the_prices_of_a_cloud_profile_need_the_same_confirmation() -> None:
     fields = [path.rpartition(".")[2] for path in refused_fields(after, before)]
 
     assert fields == ["pricePerHour", "pricePerGiHour"]
-    assert refused_fields(confirmed(after, "small=9,gp2=0.08"), before) == []
+    assert refused_fields(confirmed(after, "small=0.09:9,gp2=0.0001:0.08"), before) == []
     assert refused_fields(before, after) == []
