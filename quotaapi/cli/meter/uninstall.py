@@ -3,7 +3,7 @@
 import argparse
 import asyncio
 from contextlib import AsyncExitStack
-from typing import Final
+from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.metering.meteredcluster import DEFAULT_NAME
 from apis.group import GROUP
@@ -23,6 +23,18 @@ A meter that is still running would recreate them within this time.
 """
 
 
+class _Cluster(NamedTuple):
+    """The cluster whose meter is uninstalled.
+
+    `uid` is empty if the cluster wasn't reached. `webhook_owner` is empty, unless nothing was removed and the webhook
+    belongs to another cluster.
+    """
+
+    name: str
+    uid: str = ""
+    webhook_owner: str = ""
+
+
 async def uninstall(options: argparse.Namespace) -> None:
     """Uninstalls the meter. Raises InstallationError, KubeError or ClusterAccessError.
 
@@ -30,51 +42,46 @@ async def uninstall(options: argparse.Namespace) -> None:
     claims, and its reports in the MeteredCluster.
     """
     async with AsyncExitStack() as stack:
-        name = options.cluster
-        uid = ""
-        other = ""
+        cluster = _Cluster(options.cluster)
         # If only --cluster and --quota-kubeconfig are given, leave the default kubeconfig alone, because it
         # may point to an unrelated cluster.
-        if options.kubeconfig or not (name and options.quota_kubeconfig):
-            name, uid, other = await _clear(options, await preflight.connect(stack, options.kubeconfig))
+        if options.kubeconfig or not (options.cluster and options.quota_kubeconfig):
+            cluster = await _clear(options, await preflight.connect(stack, options.kubeconfig))
         server = await preflight.connect(stack, options.quota_kubeconfig or options.kubeconfig)
         try:
-            released = await leave(server, name, uid)
+            released = await leave(server, cluster.name, cluster.uid)
         except NotServed as error:
             raise InstallationError(
-                f"{server.server} does not serve {GROUP}, so the claims of cluster {name} have not been released. "
-                "If you keep the server's data, run this command again once the server is registered"
+                f"{server.server} does not serve {GROUP}, so the claims of cluster {cluster.name} have not been "
+                "released. If you keep the server's data, run this command again once the server is registered"
             ) from error
-        print(f"claims of cluster {name} released: {released}")
-        if other and not released and not await _is_own_name(server, name, uid):
+        print(f"claims of cluster {cluster.name} released: {released}")
+        if cluster.webhook_owner and not released and not await _has_used_name(server, cluster):
             raise InstallationError(
-                f"nothing was removed, because the webhook belongs to cluster {other}, not to {name}. "
-                "Check --cluster and --kubeconfig"
+                f"nothing was removed, because the webhook belongs to cluster {cluster.webhook_owner}, "
+                f"not to {cluster.name}. Check --cluster and --kubeconfig"
             )
 
 
-async def _is_own_name(server: KubeClient, name: str, uid: str) -> bool:
-    """Returns whether the cluster has used this name. If so, another webhook there is no sign of a mistake."""
-    return text_at(await find_by_list(server, CLUSTERS.path(), name), "status", "clusterUID") == uid
+async def _has_used_name(server: KubeClient, cluster: _Cluster) -> bool:
+    """Returns whether the cluster has used its name. If so, another webhook there is no sign of a mistake."""
+    return text_at(await find_by_list(server, CLUSTERS.path(), cluster.name), "status", "clusterUID") == cluster.uid
 
 
-async def _clear(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str, str]:
+async def _clear(options: argparse.Namespace, cluster: KubeClient) -> _Cluster:
     """Removes the meter's objects from the cluster.
-
-    Returns the cluster's name and uid, and the name of the webhook's owner as described in `_remove_objects`.
 
     If the cluster doesn't respond, it might have been deleted. If the user has passed both `--cluster` and
     `--quota-kubeconfig`, this then only prints a notice. Otherwise, it raises InstallationError.
     """
     try:
-        name, other = await _remove_objects(options, cluster)
-        return name, await preflight.cluster_uid(cluster), other
+        return await _remove_objects(options, cluster)
     except KubeUnavailable as error:
         if not (options.cluster and options.quota_kubeconfig):
             hint = "if the cluster no longer exists, pass --cluster NAME and --quota-kubeconfig"
             raise InstallationError(f"{cluster.server} does not respond ({error}); {hint}") from error
         print(f"{cluster.server} does not respond; if it still exists, its webhook has not been removed")
-        return options.cluster, "", ""
+        return _Cluster(options.cluster)
 
 
 def _possible_objects(options: argparse.Namespace, cluster: KubeClient) -> dict[str, str]:
@@ -93,33 +100,37 @@ def _possible_objects(options: argparse.Namespace, cluster: KubeClient) -> dict[
     return paths
 
 
-async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> tuple[str, str]:
-    """Removes the objects that belong to the cluster, and returns two names.
-
-    The first is the cluster's. The second is empty, unless nothing was removed and the webhook belongs to another
-    cluster. It is then that cluster's name.
-    """
+async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> _Cluster:
+    """Removes the objects that belong to the cluster. Raises InstallationError if no webhook may be read."""
     name = options.cluster
     other = ""
+    is_webhook_checked = False
     removed = []
     for what, path in _possible_objects(options, cluster).items():
         try:
             found = await installed_for(cluster, path)
         except Refused as error:
-            # A meter that only ran with --observe has no permissions here, and nothing to remove.
+            # A meter's own role only covers one of the names and namespaces.
             print(f"{what} not checked: {error}")
             continue
+        is_webhook = path.startswith(CONFIGURATIONS)
+        is_webhook_checked |= is_webhook
         name = name or found
         if found and found != name:
             print(f"{what} kept: it belongs to cluster {found}")
-            if path.startswith(CONFIGURATIONS):
+            if is_webhook:
                 other = found
         elif found is not None:
             await remove(cluster, path)
             removed.append(path)
             print(f"{what} deleted")
+    if not is_webhook_checked:
+        raise InstallationError(
+            "you may not read the meter's webhook, so it may still refuse pods. No claims were released. If the meter "
+            "only ran with --observe, pass --cluster NAME and --quota-kubeconfig, and leave out --kubeconfig"
+        )
     if removed:
         await asyncio.sleep(_REPAIR_SECONDS)
         if await installed_for(cluster, removed[0]) is not None:
             raise InstallationError(STILL_RUNNING)
-    return str(name or DEFAULT_NAME), "" if removed else other
+    return _Cluster(name or DEFAULT_NAME, await preflight.cluster_uid(cluster), webhook_owner="" if removed else other)
