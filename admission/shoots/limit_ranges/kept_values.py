@@ -2,6 +2,9 @@
 
 A manifest that relies on a ShootLimitRange's defaults omits those fields in every later update too. If they were
 defaulted again, editing the range would resize running clusters. So defaults are only for new groups, as in Gardener.
+
+Kept values would hide a list of groups that a tool has replaced by mistake, which a CRD refuses because required
+fields are missing. So an update that has `removed_parts` is refused if it also has `omitted_values`.
 """
 
 from collections.abc import Iterator
@@ -35,7 +38,8 @@ def keep_values(shoot: Object, old: Object) -> list[str]:
 def omitted_values(shoot: Object, defaulted: Object, old: Object) -> Iterator[tuple[str, str]]:
     """Yields the path of each value that `keep_values` would fill in, and a text such as `web.volumeSize=20Gi`.
 
-    For a group that the update doesn't change, it skips the fields that `defaulted` has.
+    `defaulted` is a copy of `shoot` with the limit ranges' defaults. If a group gets no new value, the fields that
+    have a default are skipped.
     """
     required = required_fields(old)
     stored = {worker["name"]: worker for _, worker in workers_of(old)}

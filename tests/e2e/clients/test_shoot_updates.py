@@ -15,7 +15,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.people import Hands
 from tests.helpers.kubernetes.project import PRIVATE, Project, a_project
-from tests.helpers.kubernetes.workplace import Workplace
+from tests.helpers.kubernetes.workplace import Workplace, require, write_kustomization
 from tests.helpers.objects.builders import a_binding, a_quota, a_shoot, a_worker, an_object
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -24,6 +24,10 @@ BARE = {"name": "worker"}
 """A worker group that leaves everything to the limit range."""
 
 UNSIZED = BARE | {"machineType": "small", "volumeType": "gp2", "volumeSize": "10Gi"}
+
+WEB = a_worker(name="web") | {"taints": [{"key": "dedicated", "effect": "NoSchedule"}]}
+DB = a_worker(name="db")
+LARGER = {"name": "web", "autoScalerMax": 5}
 
 
 @pytest.fixture
@@ -131,29 +135,97 @@ def test_a_merge_patch_of_one_field_removes_no_group(own_project: Project) -> No
     assert workers(project.shoot()) == groups
 
 
-@pytest.mark.parametrize("tool", ["force", "server-side", "replace", "helm", "helm-client-side"])
+@pytest.mark.parametrize("tool", ["force", "replace"])
 def test_a_manifest_with_a_partial_list_removes_no_group(own_project: Project, tool: str) -> None:
-    """A kustomize patch or a file of Helm values that names one field results in such a manifest."""
     project = own_project
-    groups = [a_worker(name="web"), a_worker(name="db")]
-    project.deploy("apply" if tool == "replace" else tool, project.manifest(*groups))
+    project.deploy("apply", project.manifest(WEB, DB))
 
-    told = project.deploy(tool, project.manifest({"name": "web", "autoScalerMax": 3}), status=1)
+    told = project.deploy(tool, project.manifest(LARGER), status=1)
 
-    assert mentions(told, "forbidden", "would remove db", "web.machineType=small"), told
-    assert workers(project.shoot()) == groups
+    assert mentions(told, "forbidden", "web.taints", "db", "web.machineType=small"), told
+    assert workers(project.shoot()) == [WEB, DB]
+
+
+@pytest.mark.parametrize("side", ["--server-side=false", "--server-side=true"])
+@pytest.mark.parametrize(
+    ("command", "base", "overlay"),
+    [
+        ("kubectl apply", "-k base", "-k overlay"),
+        ("helm upgrade --install shoot chart", "", "--values overlay.yaml"),
+    ],
+    ids=["kustomize", "helm"],
+)
+def test_an_overlay_of_one_field_removes_no_group(own_project: Project, command, base, overlay, side) -> None:
+    project = own_project
+    require(command.split()[0])
+    member = Workplace(project.folder, project.member, project.name)
+    whole = project.manifest(WEB, DB)
+    partial = whole | {"spec": {"cloud": {"aws": {"workers": [LARGER]}}}}
+    write_kustomization(member, "base", whole)
+    member.write("overlay/patch.yaml", partial)
+    member.write("overlay/kustomization.yaml", {"resources": ["../base"], "patches": [{"path": "patch.yaml"}]})
+    member.write("chart/Chart.yaml", {"apiVersion": "v2", "name": "shoot", "version": "1.0.0"})
+    member.write("chart/templates/shoot.yaml").write_text("{{ toYaml .Values }}")
+    member.write("chart/values.yaml", whole)
+    member.write("overlay.yaml", partial)
+    member.run(f"{command} {base} {side} -n {project.name}")
+    before = project.shoot()
+
+    told = member.run(f"{command} {overlay} {side} -n {project.name}", status=1)
+
+    assert mentions(told, "forbidden", "web.taints", "db", "web.machineType=small"), told
+    assert (project.metadata()["uid"], project.shoot()["spec"]) == (before["metadata"]["uid"], before["spec"])
 
 
 @pytest.mark.parametrize("tool", ["apply", "server-side", "replace", "helm", "helm-client-side"])
-def test_a_manifest_that_relies_on_defaults_can_remove_a_group(project: Project, tool: str) -> None:
+def test_a_manifest_that_relies_on_defaults_can_resize_add_and_remove_groups(project: Project, tool: str) -> None:
     stored = set_range(project, 2)
-    project.deploy("apply" if tool == "replace" else tool, project.manifest(BARE, {"name": "db"}))
-    set_range(project, 3, machine="gpu")
+    project.deploy("apply" if tool == "replace" else tool, project.manifest(BARE))
+    added = set_range(project, 3, size="20Gi") | {"name": "db"}
+    larger = {"autoScalerMax": 3}
 
-    told = project.deploy(tool, project.manifest(BARE))
+    def deploy(*groups: Object) -> list[Object]:
+        project.deploy(tool, project.manifest(*groups))
+        return workers(project.shoot())
+
+    assert deploy(BARE) == [stored]
+    assert deploy(BARE | larger) == [stored | larger]
+    assert deploy(BARE | larger, {"name": "db"}) == [stored | larger, added]
+
+    told = project.deploy(tool, project.manifest(BARE | larger))
 
     assert mentions(told, "removes", "db"), told
-    assert workers(project.shoot()) == [stored]
+    assert workers(project.shoot()) == [stored | larger]
+
+
+@pytest.mark.parametrize("tool", ["helm", "helm-client-side"])
+def test_helm_adopts_a_shoot_again_after_its_release_was_lost(project: Project, tool: str) -> None:
+    stored = set_range(project, 2)
+    flags = "--take-ownership --rollback-on-failure"
+    project.deploy(tool, project.manifest(BARE), flags=flags)
+    uid = project.metadata()["uid"]
+    assert project.as_admin("delete", "secret", f"sh.helm.release.v1.{project.shoot_name}.v1") == ""
+
+    project.deploy(tool, project.manifest(BARE), flags=flags)
+
+    assert (project.metadata()["uid"], workers(project.shoot())) == (uid, [stored])
+
+
+def test_a_refused_adoption_keeps_the_shoot_and_can_be_repeated(own_project: Project) -> None:
+    project = own_project
+    require("helm")
+    project.deploy("server-side", project.manifest(WEB))
+    uid = project.metadata()["uid"]
+    member = Workplace(project.folder, project.member, project.name)
+    (adopt,) = member.commands("helm-adoption")
+    member.write("chart/Chart.yaml", {"apiVersion": "v2", "name": "shoot", "version": "1.0.0"})
+
+    member.write("chart/templates/object.yaml", project.manifest(WEB, DB | {"autoScalerMax": 500}))
+    assert mentions(member.run(adopt, status=1), "forbidden", "cpu")
+    member.write("chart/templates/object.yaml", project.manifest(WEB, DB))
+    member.run(adopt)
+
+    assert (project.metadata()["uid"], workers(project.shoot())) == (uid, [WEB, DB])
 
 
 def test_a_client_side_rollback_can_remove_a_group(project: Project) -> None:

@@ -53,13 +53,13 @@ class Project:
     def apply_shoot(self, *flags: str) -> None:
         assert self.as_admin("apply", *flags, "-f", "-", stdin=encode(self.manifest())) == ""
 
-    def deploy(self, tool: str, obj: Object, *, status: int = 0) -> str:
+    def deploy(self, tool: str, obj: Object, *, flags: str = "", status: int = 0) -> str:
         """Deploys a manifest as the project's admin with one of the `TOOLS`, and returns the tool's output."""
         require(TOOLS[tool].split()[0])
         admin = Workplace(self.folder, self.member, self.name)
         admin.write("chart/Chart.yaml", {"apiVersion": "v2", "name": "shoot", "version": "1.0.0"})
         admin.write("chart/templates/object.yaml", obj)
-        return admin.run(f"{TOOLS[tool].format(release=self.shoot_name)} -n {self.name}", status=status)
+        return admin.run(f"{TOOLS[tool].format(release=self.shoot_name)} {flags} -n {self.name}", status=status)
 
     def edit_quota(self, **spec: object) -> None:
         patch = ("patch", "squota/trial", "--type=merge", "-p", encode({"spec": spec}).decode())
