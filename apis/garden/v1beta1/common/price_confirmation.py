@@ -6,7 +6,7 @@ Shoot is confirmed in the same way.) The annotation lists each old and new price
 
     confirmation.garden.sapcloud.io/prices: requests.cpu=0.04:0.5,requests.memory=0.005/1Gi:0.06/1Gi
 
-An entry that is left in a manifest can only confirm the very same increase again.
+An entry that is left in a manifest only confirms the same two prices again, although it does so for any nodes.
 """
 
 from collections.abc import Iterable, Iterator
@@ -52,11 +52,11 @@ def confirmation_errors(increases: Iterable[SteepIncrease], new: Object) -> Iter
     """Yields an error for each increase that the annotation of a Meter or CloudProfile doesn't confirm."""
     annotation = text_at(new, "metadata", "annotations", PRICE_CONFIRMATION)
     confirmed = {entry.strip() for entry in annotation.split(",")}
-    for rise in increases:
-        if rise.entry not in confirmed:
+    for increase in increases:
+        if increase.entry not in confirmed:
             yield field_errors.forbidden(
-                rise.path,
-                f"the price of {rise.name} would rise more than tenfold, from {rise.old_price} to {rise.new_price}. "
-                f"If the new price is right, add {go_quote(rise.entry)} to the comma-separated annotation "
-                f"{PRICE_CONFIRMATION}",
+                increase.path,
+                f"the price of {increase.name} would rise more than tenfold, from {increase.old_price} to "
+                f"{increase.new_price}. If the new price is right, add {go_quote(increase.entry)} to the "
+                f"comma-separated annotation {PRICE_CONFIRMATION}",
             )

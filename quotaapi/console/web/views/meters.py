@@ -86,7 +86,8 @@ async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> list
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
     if listed := prices_of(rows):
         spec["prices"] = listed
-    steep = {rise.path: rise.entry for rise in steep_increases({"spec": spec}, {"spec": meter["spec"]})}
+    increases = steep_increases({"spec": spec}, {"spec": meter["spec"]})
+    steep = {increase.path: increase.entry for increase in increases}
     annotate = [_confirming_operation(meter, steep.values())] if steep else []
     write = confirming.spec_writer(visit, "meters", meter["spec"], spec, *annotate)
     trial = await write(query=confirming.DRY_RUN)
