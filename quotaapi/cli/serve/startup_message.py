@@ -26,7 +26,7 @@ def announce(config: Config, port: int) -> None:
         _log.info("delegating authentication, authorization and namespaces to kube-apiserver (%s)", credentials)
         if not config.store_id_namespace:
             _log.warning(
-                "nothing keeps this server from serving an empty store, and Kubernetes would then delete what Shoots "
+                "this server would serve an empty store, and Kubernetes would then delete the objects that Shoots "
                 "own: set --store-id-namespace, or use the kubeconfig that `quotaapi register --data-dir` writes"
             )
         text += ", behind kube-apiserver"
