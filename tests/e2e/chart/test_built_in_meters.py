@@ -8,6 +8,7 @@ import pytest
 from apis.meta.encoding.codec import encode
 from quotaapi.__main__ import main
 from tests.helpers.kubernetes.cluster import RealCluster
+from tests.helpers.kubernetes.metering import a_definition
 from tests.helpers.kubernetes.people import wait_allowed
 from tests.helpers.server.chart import Object, rendered
 
@@ -57,3 +58,37 @@ def test_the_chart_sets_changes_and_removes_a_price(cluster: RealCluster, accoun
     assert upgrade() == ("Warn", ["3"])
     assert upgrade(action="Observe", prices=prices("4")) == ("Observe", ["4"])
     assert upgrade() == ("Deny", [])
+
+
+@pytest.mark.usefixtures("metering")
+@pytest.mark.parametrize("flags", [[], ["--prune"]])
+def test_a_stored_version_stays_while_the_cluster_serves_it(cluster: RealCluster, flags: list[str]) -> None:
+    name = "gizmos.example.com"
+
+    def serve(*, beta: bool) -> None:
+        definition = a_definition("gizmos")
+        (stable,) = definition["spec"]["versions"]
+        definition["spec"]["versions"].append(stable | {"name": "v1beta1", "served": beta, "storage": False})
+        cluster.apply(definition)
+
+        def is_ready() -> bool:
+            listed = cluster.kubectl("get", "--raw=/apis").stdout
+            resources = cluster.kubectl("get", f"--raw=/apis/example.com/{'v1beta1' if beta else 'v1'}", check=False)
+            return (b"example.com/v1beta1" in listed) == beta and b"gizmos" in resources.stdout
+
+        cluster.wait(is_ready)
+
+    def version_after_a_run() -> str:
+        assert main(["install-meters", name, *flags, f"--kubeconfig={cluster.admin}"]) == 0
+        return str(cluster.get("meters", name)["spec"]["version"])
+
+    try:
+        serve(beta=True)
+        assert version_after_a_run() == "v1"
+        cluster.kubectl("patch", "meters", name, "--type=merge", "-p", '{"spec": {"version": "v1beta1"}}')
+        assert version_after_a_run() == "v1beta1"
+
+        serve(beta=False)
+        assert version_after_a_run() == "v1"
+    finally:
+        cluster.kubectl("delete", "customresourcedefinition", name)
