@@ -149,10 +149,7 @@ def test_a_manifest_with_a_partial_list_removes_no_group(own_project: Project, t
 @pytest.mark.parametrize("side", ["--server-side=false", "--server-side=true"])
 @pytest.mark.parametrize(
     ("command", "base", "overlay"),
-    [
-        ("kubectl apply", "-k base", "-k overlay"),
-        ("helm upgrade --install shoot chart", "", "--values overlay.yaml"),
-    ],
+    [("kubectl apply", "-k base", "-k overlay"), ("helm upgrade --install shoot chart", "", "--values overlay.yaml")],
     ids=["kustomize", "helm"],
 )
 def test_an_overlay_of_one_field_removes_no_group(own_project: Project, command, base, overlay, side) -> None:

@@ -1,5 +1,7 @@
 """ShootLimitRanges over HTTP: defaults, errors and warnings."""
 
+import pytest
+
 from apis.meta.values import Object
 from tests.helpers.clients.api import Api, path_of
 from tests.helpers.facts import mentions
@@ -109,15 +111,18 @@ async def test_a_new_maximum_blocks_only_what_grows_beyond_it(api: Api) -> None:
     assert await api.used("garden-trial", "quota") == {"cpu": "10"}
 
 
-async def test_a_group_of_machines_above_a_new_maximum_cannot_grow(api: Api) -> None:
+@pytest.mark.parametrize("bound", [{"max": {"gpu": "0"}}, {"min": {"cpu": "8"}}])
+async def test_a_group_whose_machines_break_a_new_range_cannot_grow(api: Api, bound: Object) -> None:
     await prepare(api)
-    limit = {"type": "Machine", "max": {"cpu": "1"}}
-    await api.have(a_shoot(workers=[a_worker(maximum=3)]), a_range("small", limit))
+    await api.have(a_shoot(workers=[a_worker(machine="gpu", maximum=3)]), a_range("new", {"type": "Machine", **bound}))
 
     async def resize(maximum: int) -> int:
-        return (await api.patch("Shoot", "garden-dev", "shoot", a_shoot(workers=[a_worker(maximum=maximum)]))).status
+        shoot = a_shoot(workers=[a_worker(machine="gpu", maximum=maximum)])
+        return (await api.patch("Shoot", "garden-dev", "shoot", shoot)).status
 
     assert [await resize(4), await resize(2)] == [403, 200]
+    hibernated = await api.patch("Shoot", "garden-dev", "shoot", {"spec": {"hibernation": {"enabled": True}}})
+    assert hibernated.status == 200
 
 
 async def test_ranges_that_contradict_each_other_are_stored_with_a_warning(api: Api, server: ServerProcess) -> None:
