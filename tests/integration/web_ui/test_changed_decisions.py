@@ -203,3 +203,19 @@ def test_two_names_for_one_metric_are_a_usage_error(site, home, namespace, comma
         assert mentions(capsys.readouterr().err, flag, "requests.nvidia.com/gpu")
 
     assert status(site, namespace)["phase"] == "Pending"
+
+
+@pytest.mark.parametrize(("form", "button"), [("", "Confirm"), ("/withdraw", "Withdraw the request")])
+def test_a_grant_is_not_taken_back_if_that_has_a_new_effect(site, home, granted, form, button) -> None:
+    page = Reader(site.url, ADMIN, f"/requests/{granted}/more{form}")
+    if not form:
+        page.press("Take back")
+    expiring = {"spec": {"budget": {"whenSpent": "Expire"}}}
+    site.api("PATCH", f"namespaces/{home}/quotas/share", expiring).raise_for_status()
+
+    page.press(button)
+
+    assert status(site, granted)["phase"] == "Granted"
+    page.shows(WARNING if form else EFFECT, "Shoots will be deleted")
+    page.press(button)
+    assert [request["status"]["phase"] for request in items(site, granted, "quotarequests")] != ["Granted"]

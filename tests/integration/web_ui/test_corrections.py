@@ -202,3 +202,19 @@ def test_the_helps_example_credits_the_gpu_hours_of_pods(tmp_path: Path) -> None
         clock.set(day + timedelta(days=1))
 
         assert site.plugin(ADMIN, "correct", *words) == 0
+
+
+def test_a_correction_is_reviewed_again_after_a_colleague_has_corrected_the_same_day(site, reason) -> None:
+    page = Reader(site.url, ADMIN)
+    page.press("Credit a team")
+    page.fill({"Day or month": "2090-11-03"})
+    page.fill({"Namespace or quota": "raced", "Type": "charge", "Amount": "1", "Reason": reason})
+    page.press(REVIEW)
+    site.have(a_correction("of-a-colleague", "raced", "2090-11-03", {"cost": "1"}))
+
+    page.press(CONFIRM)
+
+    assert stored(site, reason) == []
+    assert mentions(page.text(), "already been corrected")
+    page.press(CONFIRM)
+    assert len(stored(site, reason)) == 1

@@ -131,6 +131,20 @@ def test_a_binding_that_replaced_the_one_on_the_page_keeps_its_quota(site, home)
     page.shows(".notice", f"{home}/production")
 
 
+def test_a_lifetime_that_the_page_did_not_show_is_not_unbound(site, home) -> None:
+    site.have(a_quota(namespace=home, days=1), a_binding(namespace=home, quotas=["quota"], quota_namespace=home))
+    query = f"bindToNamespace={home}&kind=CrossSecretBinding&binding=binding"
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/quota/unbind?{query}")
+    site.have(a_shoot(namespace=home))
+
+    page.press("Unbind the quota")
+
+    assert items(site, home, "crosssecretbindings")[0].get("quotas")
+    page.shows(WARNING, f"{home}/quota", "Shoots")
+    page.press("Unbind the quota")
+    assert not items(site, home, "crosssecretbindings")[0].get("quotas")
+
+
 def test_a_binding_that_the_review_did_not_show_gets_no_lifetime(site, home) -> None:
     site.have(a_quota(name="share", namespace=home, scope="project", days=1))
     site.have(a_binding(namespace=home, quota_namespace=home))

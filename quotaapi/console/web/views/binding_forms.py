@@ -267,20 +267,20 @@ async def unbind(visit: Visit) -> Screen:
         raise ConsoleError(f"There is no binding {namespace}/{name} that refers to this quota.", 404)
     await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
     rest = [other for other in quotas_of(binding) if other != quota]
-    confirmation = fingerprint([binding["metadata"]["uid"], *map(str, rest)])
+    change = [binding["metadata"]["uid"], *map(str, rest)]
     warnings: list[str] = []
     with visit.attempt():
-        if visit.form.get("confirm") == confirmation:
+        warnings = await _set_quotas(visit, binding, rest, dry_run=True)
+        if confirming.is_confirmed(visit, confirming.fingerprints(change, warnings)):
             await _set_quotas(visit, binding, rest)
             raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=unbound")
-        warnings = await _set_quotas(visit, binding, rest, dry_run=True)
     return Screen(
         "unbind",
         binding=binding,
         rest=rest,
         warnings=warnings,
         users=await listings.users_of_bindings(visit, namespace, {name}),
-        confirmation=confirmation,
+        confirmation=confirming.fingerprints(change, warnings),
     )
 
 

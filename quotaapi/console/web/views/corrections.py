@@ -60,9 +60,11 @@ async def create(visit: Visit) -> Screen:
     visit.form.setdefault("more.token", secrets.token_hex(8))
     bill = await _corrected_bill(visit)
     trials: list[KubeResponse] = []
+    warnings: list[str] = []
     if visit.posted:
         with visit.attempt():
             trials = await _send(visit, bill)
+            warnings = [warning for trial in trials for warning in await _warnings(visit, trial)]
     return Screen(
         "correction",
         bill=bill,
@@ -70,9 +72,8 @@ async def create(visit: Visit) -> Screen:
         existing=_existing(bill) if bill and bill.namespace else [],
         metrics=main_metrics(bill.main_units, bill.restricted) if bill else [],
         effects=[corrections.effects_of(trial.body) for trial in trials],
-        stops=visit.form.get("more.stops", "").splitlines(),
-        warnings=[warning for trial in trials for warning in confirming.warnings(trial)],
-        confirmation=confirming.confirmation(visit),
+        warnings=warnings,
+        confirmation=confirming.confirmation(visit, warnings),
     )
 
 
@@ -191,7 +192,7 @@ async def _refund(visit: Visit, form: Mapping[str, str], bill: Bill | None) -> O
 
 async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
     """Returns dry runs to confirm. Once they are confirmed, creates the Corrections and redirects to the bill."""
-    is_confirmed = visit.form.get("confirm") == confirming.confirmation(visit) and not await _stops_more(visit)
+    is_confirmed = await _is_confirmed(visit)
     if not is_confirmed:
         visit.form["more.reviewed"] = codec.encode(await _specs(visit, bill)).decode()
     wanted = [corrections.new_correction(spec, token=visit.form["more.token"]) for spec in _reviewed(visit.form)]
@@ -208,24 +209,28 @@ async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
         except AlreadyExists:
             stored = await corrections.find(visit.call, correction["metadata"]["name"]) or correction
     if trials:
-        stops = [text for trial in trials for text in await stop_warnings(visit, trial.body)]
-        visit.form["more.stops"] = "\n".join(stops)
         return trials
     month = text_at(stored, "status", "bookingDate").rpartition("-")[0]
     scope = {"namespace": text_at(stored, "spec", "namespace")} if len(wanted) == 1 else {}
     raise web.HTTPSeeOther(f"/bill?{urlencode(scope | {'month': month, 'done': done})}")
 
 
-async def _stops_more(visit: Visit) -> bool:
-    """Reports whether the reviewed Correction would now stop workloads that the review didn't mention."""
-    if _is_credit(visit.form):
+async def _is_confirmed(visit: Visit) -> bool:
+    """Reports whether the user has confirmed the reviewed Corrections, and each warning that they would get now."""
+    if not confirming.is_confirmed(visit, confirming.confirmation(visit)):
         return False
-    correction = corrections.new_correction(_reviewed(visit.form)[0], token=visit.form["more.token"])
-    try:
-        trial = await corrections.preview(visit.call, correction)
-    except AlreadyExists:
-        return False
-    return not set(await stop_warnings(visit, trial.body)) <= set(visit.form.get("more.stops", "").splitlines())
+    warnings = []
+    for spec in _reviewed(visit.form):
+        correction = corrections.new_correction(spec, token=visit.form["more.token"])
+        with suppress(AlreadyExists):
+            warnings += await _warnings(visit, await corrections.preview(visit.call, correction))
+    return confirming.is_confirmed(visit, confirming.confirmation(visit, warnings))
+
+
+async def _warnings(visit: Visit, trial: KubeResponse) -> list[str]:
+    """Returns the warnings about a Correction's dry run, starting with the workloads that it would stop."""
+    stops = await stop_warnings(visit, trial.body)
+    return [*(f"Warning: {stop}" for stop in stops), *confirming.warnings(trial)]
 
 
 def _is_credit(form: Mapping[str, str]) -> bool:

@@ -41,7 +41,7 @@ from quotaapi.console.web.models.form_fields import (
 )
 from quotaapi.console.web.readers import pickers, present_usage
 from quotaapi.console.web.views import binding_forms
-from quotaapi.console.web.visit import Screen, Visit, fingerprint
+from quotaapi.console.web.visit import Screen, Visit
 
 
 async def create(visit: Visit) -> Screen:
@@ -246,7 +246,7 @@ async def delete(visit: Visit) -> Screen:
         warnings = confirming.warnings(trial)
         is_removed_at_once = trial.body["kind"] == "Status"
         if visit.posted:
-            if visit.form.get("confirm") != fingerprint([quota["spec"], warnings]):
+            if not confirming.is_confirmed(visit, confirming.fingerprints(quota["spec"], warnings)):
                 raise ConsoleError("The quota has changed in the meantime. Review it below, and then try again.", 409)
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
             stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
@@ -257,5 +257,5 @@ async def delete(visit: Visit) -> Screen:
         quota=quota,
         warnings=warnings,
         is_removed_at_once=is_removed_at_once,
-        confirmation=fingerprint([quota["spec"], warnings]),
+        confirmation=confirming.fingerprints(quota["spec"], warnings),
     )

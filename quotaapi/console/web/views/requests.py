@@ -157,7 +157,7 @@ async def decide(visit: Visit) -> Screen:
         effects=effects,
         chosen=decision.get("decision", ""),
         terms_shown=_terms_fingerprint(visit.form),
-        confirmation=fingerprint(decision),
+        confirmation=confirming.fingerprints(decision, effects or ()),
         is_quota_owner=is_quota_owner,
         may_decide=may_decide,
         warnings=warnings,
@@ -173,13 +173,12 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, vers
             "Someone has changed the decision in the meantime. Review it above, and then try again.", 409
         )
     path = _approval_path(visit)
-    if visit.form.get("confirm") != fingerprint(decision):
-        warnings = confirming.warnings(await visit.call("PUT", path, decision, query=confirming.DRY_RUN))
-        effects = [] if fingerprint(warnings) == visit.form.get("warningsShown") else warnings
-        if is_granted(request):
-            effects += _effects_on_grant(visit.namespace, request, decision)
-        if effects:
-            return effects
+    warnings = confirming.warnings(await visit.call("PUT", path, decision, query=confirming.DRY_RUN))
+    effects = [] if fingerprint(warnings) == visit.form.get("warningsShown") else warnings
+    if is_granted(request):
+        effects += _effects_on_grant(visit.namespace, request, decision)
+    if effects and not confirming.is_confirmed(visit, confirming.fingerprints(decision, effects)):
+        return effects
     await visit.call("PUT", path, decision)
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
 
@@ -289,19 +288,19 @@ async def withdraw(visit: Visit) -> Screen:
     await visit.require("delete", "quotarequests", *here)
     request = await visit.named("quotarequests")
     path = path_of("quotarequests", *here)
-    version = fingerprint(request["status"])
     warnings: list[str] = []
     with visit.attempt():
         if budget_metrics(request, "status", "granted"):
             warnings = confirming.warnings(await visit.call("DELETE", path, query=confirming.DRY_RUN))
         if visit.posted:
-            if visit.form.get("version") != version:
-                change = f"The request has changed in the meantime, and is now {request['status']['phase'].lower()}."
-                raise ConsoleError(f"{change} Review it below, and then try again.", 409)
+            if not confirming.is_confirmed(visit, confirming.fingerprints(request["status"], warnings)):
+                change = "The request or its quota has changed in the meantime."
+                raise ConsoleError(f"{change} Review the request below, and then try again.", 409)
             preconditions = {
                 "uid": visit.form.get("uid", ""),
                 "resourceVersion": request["metadata"]["resourceVersion"],
             }
             await visit.call("DELETE", path, {"preconditions": preconditions})
             raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
-    return Screen("withdraw", warnings=warnings, request=request, version=version)
+    confirmation = confirming.fingerprints(request["status"], warnings)
+    return Screen("withdraw", warnings=warnings, request=request, confirmation=confirmation)
