@@ -1,6 +1,7 @@
 """A registered server doesn't serve an empty store, because Kubernetes would delete everything that Shoots own."""
 
 import asyncio
+import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -100,6 +101,12 @@ def test_what_a_shoot_owns_survives_a_restart_without_the_etcd_flag(cluster, etc
         # The server only logs this advice when it next reads the ConfigMap, which can take three seconds.
         advice = ("--etcd-servers", "kubectl -n quotaapi delete configmap quotaapi-store")
         cluster.wait(lambda: mentions(capfd.readouterr().err, *advice))
+
+    copy = shutil.copy(site.files.kubeconfig, tmp_path / "renamed.yaml")
+    certificate = (f"--tls-cert-file={site.files.cert}", f"--tls-private-key-file={site.files.key}")
+    with site.serving(f"--kubeconfig={copy}", *certificate):
+        cluster.wait(lambda: any(reason in read_shoot(cluster)[1] for reason in ("WrongStore", "NotFound")))
+        assert read_shoot(cluster)[0] == 503
 
     with site.serving(f"--etcd-servers={etcd_url}"):
         cluster.wait(lambda: read_shoot(cluster)[0] == 200)

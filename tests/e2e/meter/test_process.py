@@ -14,7 +14,7 @@ from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster, try_create
 from tests.helpers.kubernetes.metering import WEBHOOKS
-from tests.helpers.kubernetes.people import refusal
+from tests.helpers.kubernetes.people import allow_everywhere, person, refusal
 from tests.helpers.meter.process import run_meter
 from tests.helpers.objects.builders import a_core, a_meter, a_pod
 
@@ -173,6 +173,12 @@ def test_uninstalling_removes_what_belongs_to_that_cluster(cluster, metering) ->
     installed = meter_webhooks(cluster)
     assert installed
     assert len(team.claims()) == 1
+
+    allow_everywhere(cluster, "hasty", "list", "namespaces")
+    hasty = (f"--kubeconfig={person(cluster, 'hasty')}", f"--quota-kubeconfig={cluster.admin}", "--cluster=east")
+    unchecked = run_meter("--uninstall", *hasty)
+    assert (unchecked.returncode, len(team.claims())) == (1, 1), unchecked.stdout
+    assert mentions(unchecked.stderr, "webhook")
 
     gone = run_meter("--uninstall", f"--quota-kubeconfig={cluster.admin}", "--cluster=east")
     assert "claims of cluster east released: 1" in gone.stdout, gone.stderr
