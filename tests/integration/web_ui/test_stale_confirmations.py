@@ -3,6 +3,7 @@
 import pytest
 
 from apis.meta.clock import utc_now
+from quotaapi.console.web.models.selections import MAX_NAMED
 from tests.helpers.clients.api import Object
 from tests.helpers.objects.builders import a_binding, a_claim, a_correction, a_quota, a_shoot
 from tests.helpers.ui.form_setup import home, items
@@ -78,17 +79,21 @@ def test_a_warning_that_has_gone_needs_no_second_review(site, home) -> None:
     assert items(site, home, "quotas")[0]["spec"]["action"] == "Deny"
 
 
-def test_a_new_quota_is_reviewed_again_if_it_would_select_another_namespace(site, home) -> None:
-    site.cluster.add_namespace(f"{home}-1", labels={"team": home})
+@pytest.mark.parametrize("count", [1, MAX_NAMED + 1])
+def test_a_new_quota_is_reviewed_again_if_it_would_select_another_namespace(site, home, count) -> None:
+    for number in range(count):
+        site.cluster.add_namespace(f"{home}-{number}", labels={"team": home})
     page = Reader(site.url, ADMIN, "/quotas/new")
     page.fill({"Name": "quota", "Namespace": home, "Labels of the namespaces": f"team={home}", "pods": "5"})
     page.press("Continue")
-    site.cluster.add_namespace(f"{home}-2", labels={"team": home})
+    site.cluster.add_namespace(f"{home}-later", labels={"team": home})
 
     page.press("Create this quota")
 
     assert items(site, home, "quotas") == []
-    page.shows(EFFECT, f"{home}-2")
+    page.shows(EFFECT, f"{count + 1} namespaces")
+    page.press("Create this quota")
+    assert len(items(site, home, "quotas")) == 1
 
 
 def test_a_new_quota_is_reviewed_again_under_another_name(site, home) -> None:

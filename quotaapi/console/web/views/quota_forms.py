@@ -148,7 +148,11 @@ async def _selection(visit: Visit, old: ReadOnlyObject, new: RawQuota) -> list[s
         return []
     if parent := parent_of(new):
         return [f"It only applies to namespaces that its parent {parent} also selects."]
-    return selections.preview(selector, before, await pickers.namespaces(visit))
+    namespaces = await pickers.namespaces(visit)
+    if namespaces is not None and selector != before:
+        # The sentences abridge a long list. This makes the confirmation cover every name.
+        visit.form["more.selected"] = " ".join(selections.selected(selector, namespaces))
+    return selections.preview(selector, before, namespaces)
 
 
 async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | None, *, selects: bool) -> Screen:
