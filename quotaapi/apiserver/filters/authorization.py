@@ -17,7 +17,7 @@ from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 
-_COLLECTION_VERBS: Final = frozenset({"list", "watch", "deletecollection"})
+_COLLECTION_READS: Final = frozenset({"list", "watch"})
 
 _LONGEST_NARROWING: Final = 512
 """The maximum length of a field selector that is parsed before authorization.
@@ -112,9 +112,10 @@ def _narrowed(info: RequestInfo) -> RequestInfo:
 
     Such a request has the field selector `metadata.name=NAME`. As in kube-apiserver, the user then only needs
     permission for that object, and not for the whole collection. For any other request, `info`
-    is returned unchanged.
+    is returned unchanged. That includes a deletecollection and a watch path, whose selectors kube-apiserver
+    doesn't consider either.
     """
-    if info.verb not in _COLLECTION_VERBS or info.name or "fieldSelector" not in info.query:
+    if info.verb not in _COLLECTION_READS or info.is_watch_path or "fieldSelector" not in info.query:
         return info
     text = query.first(query.parse(info.query), "fieldSelector")
     if len(text) > _LONGEST_NARROWING:

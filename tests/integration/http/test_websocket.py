@@ -90,6 +90,16 @@ async def test_every_form_of_a_watch_can_be_upgraded(server, path) -> None:
     assert (event["type"], event["object"]["metadata"]["name"]) == ("ADDED", "a")
 
 
+async def test_a_watch_with_a_name_in_its_path_only_shows_that_object(server) -> None:
+    async with server.session.ws_connect(f"{GROUP_PATH}/watch/namespaces/ns/quotas/b") as client:
+        await store(server, "a")
+        await store(server, "b")
+
+        event = await client.receive_json(timeout=30)
+
+    assert event["object"]["metadata"]["name"] == "b"
+
+
 @pytest.mark.parametrize(
     ("size", "header"), [(125, "817d"), (126, "817e007e"), (65_535, "817effff"), (65_536, "817f0000000000010000")]
 )

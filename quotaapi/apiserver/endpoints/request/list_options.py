@@ -10,7 +10,7 @@ from typing import Final
 from apis.meta import errors, field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.resource import Resource
-from apis.meta.types.selectors import FieldSelector, LabelSelector
+from apis.meta.types.selectors import FieldSelector, LabelSelector, escape_field_value
 from quotaapi.apiserver.endpoints.request import query as parameters
 from quotaapi.apiserver.endpoints.request.query import Query
 from quotaapi.apiserver.registry.rest import ListQuery
@@ -63,10 +63,11 @@ def list_query(resource: Resource, text: str) -> ListQuery:
     )
 
 
-def watch_query(resource: Resource, text: str) -> WatchQuery:
+def watch_query(resource: Resource, text: str, name: str = "") -> WatchQuery:
     """Parses the query string of a watch request. Raises a 400 or 422 error if it is invalid.
 
-    `limit` has no effect on a watch, but must still be a number.
+    `limit` has no effect on a watch, but must still be a number. If the path contains a `name`, the watch is
+    limited to that object, because the user might not be allowed to see any other.
     """
     query = parameters.parse(text)
     _, timeout = _numbers(query)
@@ -76,7 +77,7 @@ def watch_query(resource: Resource, text: str) -> WatchQuery:
     return WatchQuery(
         ListQuery(
             labels,
-            _fields(resource, query),
+            _limited_to(name, _fields(resource, query)),
             resource_version=version,
             spec_changes_only=bool(parameters.boolean(query, "specChangesOnly")),
         ),
@@ -126,6 +127,18 @@ def _fields(resource: Resource, query: Query) -> FieldSelector:
         return FieldSelector.parse(text, selectable(resource))
     except ValueError as error:
         raise errors.bad_request(str(error)) from None
+
+
+def _limited_to(name: str, fields: FieldSelector) -> FieldSelector:
+    """Returns a selector for the object `name`, if there is one. Raises a 400 error if `fields` doesn't name it."""
+    if not name or fields.exact("metadata.name") == name:
+        return fields
+    by_name = f"metadata.name={escape_field_value(name)}"
+    if not fields.empty:
+        raise errors.bad_request(
+            f"fieldSelector metadata.name doesn't match requested name: omit the selector, or select {by_name}"
+        )
+    return FieldSelector.parse(by_name, ("metadata.name",))
 
 
 def selectable(resource: Resource) -> Collection[str]:

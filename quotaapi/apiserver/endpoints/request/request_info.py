@@ -30,6 +30,10 @@ class RequestInfo:
 
     * It has an empty segment, an escaped slash or invalid UTF-8.
     * It contains escapes and is longer than 1,024 characters.
+    * It is a watch path, but the method isn't GET or HEAD. kube-apiserver authorizes and audits such a request as
+      a watch, so it must not change anything.
+
+    `is_watch_path` is True for the deprecated form of a watch, in which /watch/ comes before the resource.
     """
 
     method: str
@@ -43,6 +47,7 @@ class RequestInfo:
     valid: bool = True
     group: str = ""
     version: str = ""
+    is_watch_path: bool = False
 
     @property
     def mutating(self) -> bool:
@@ -82,7 +87,6 @@ def _decode(part: str) -> str | None:
 
 def _resource_request(method: str, path: str, query: str, parts: list[str], served: GroupVersion) -> RequestInfo:
     valid = all(parts)
-    # In the deprecated form of a watch path, /watch/ comes before the resource.
     watched = parts[0] == "watch" and len(parts) > 1
     if watched:
         parts = parts[1:]
@@ -91,10 +95,10 @@ def _resource_request(method: str, path: str, query: str, parts: list[str], serv
         namespace = parts[1]
         parts = parts[2:]
     resource, name, subresource = (*parts[:3], "", "")[:3]
-    valid = valid and len(parts) <= 3
+    valid = valid and len(parts) <= 3 and (not watched or method in ("GET", "HEAD"))
     verb = _verb(method, name, query, watched=watched)
     return RequestInfo(
-        method, path, query, verb, resource, namespace, name, subresource, valid, served.group, served.version
+        method, path, query, verb, resource, namespace, name, subresource, valid, served.group, served.version, watched
     )
 
 

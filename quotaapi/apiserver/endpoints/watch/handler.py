@@ -76,7 +76,7 @@ async def serve_watch(watches: OpenWatches, rest: Rest, resource: Resource, exch
     info = exchange.info
     representation = streamed(exchange.header("Accept"))
     transform.check_shape(representation, is_list=False)
-    wanted = watch_query(resource, info.query)
+    wanted = watch_query(resource, info.query, info.name)
     instant = asyncio.get_running_loop().time()
     server = _WatchServer(
         watches,
