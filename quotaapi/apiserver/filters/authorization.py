@@ -3,6 +3,7 @@
 import time
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from aiohttp import web
@@ -11,7 +12,7 @@ from apis.meta import errors, metrics
 from apis.meta.resource import Resource
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.types.selectors import FieldSelector
-from apis.meta.user import MASTERS
+from apis.meta.user import MASTERS, UserInfo
 from quotaapi.apiserver.auth.interface import ALLOWED, Authorizer, Decision
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
@@ -48,6 +49,12 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
     `resources` maps plural names to resources, and is used to build the error message.
     """
 
+    async def authorize_create(user: UserInfo, patch: RequestInfo) -> None:
+        # As in kube-apiserver, the name is kept, so a role with `resourceNames` can create an object by applying it.
+        info = replace(patch, verb="create")
+        if not (decision := await authorizer.authorize(user, info)).allowed:
+            raise _refusal(user.name, info, decision, resources)
+
     async def handle(exchange: Exchange) -> web.StreamResponse:
         _refuse_impersonation(exchange)
         decision = ALLOWED
@@ -66,6 +73,8 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
             _annotate(exchange.audit.annotations, decision)
         if not decision.allowed:
             raise _refusal(exchange.user.name, info, decision, resources)
+        if info.verb == "patch" and MASTERS not in exchange.user.groups:
+            exchange.authorize_create = partial(authorize_create, exchange.user, info)
         # Searching the body only saves an access review. If it misses a status, that status is dropped.
         if exchange.item and info.verb == "create" and b'"status"' in exchange.item.body:
             of_status = replace(info, verb="update", subresource="status")

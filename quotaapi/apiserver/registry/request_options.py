@@ -1,6 +1,6 @@
 """The options of mutating requests, as decoded from query parameters and bodies, and the result of such a request."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import field, replace
 
 from apis.meta.errors import StatusError
@@ -19,6 +19,7 @@ class WriteOptions:
     * `sent` contains the fieldManager and fieldValidation parameters as the client sent them. Admission sees
       these rather than the defaulted values.
     * `may_send_status` lets a create keep its status, if `Resource.keeps_sent_status` agrees.
+    * `authorize_create` is called before a server-side apply creates the object. It raises a 403 error to refuse that.
     """
 
     dry_run: bool = False
@@ -27,6 +28,7 @@ class WriteOptions:
     force: bool = False
     sent: Object = field(default_factory=dict, compare=False)
     may_send_status: bool = False
+    authorize_create: Callable[[], Awaitable[None]] | None = field(default=None, compare=False)
 
     def to_object(self, operation: str) -> Object:
         """Returns the options as a Kubernetes object, as required by `admission.attributes.OperationOptions`."""

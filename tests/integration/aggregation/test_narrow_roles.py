@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from apis.meta.encoding.codec import decode_json
-from tests.helpers.clients.api import Api
+from apis.meta.encoding.codec import decode_json, encode
+from tests.helpers.clients.api import Answer, Api
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.server.aggregated import EXEMPT
@@ -13,6 +13,7 @@ from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = pytest.mark.integration
 
+APPLY = "application/apply-patch+yaml"
 SELECTS_MINE = {"fieldSelector": "metadata.name=mine"}
 
 
@@ -49,6 +50,14 @@ async def labels(admin: Api, namespace: str) -> dict[str, object]:
     """Returns the labels of each quota in a namespace, by the quota's name."""
     quotas = await admin.items("Quota", namespace)
     return {quota["metadata"]["name"]: quota["metadata"].get("labels") for quota in quotas}
+
+
+async def apply(user: Api, namespace: str, name: str, **params: str) -> Answer:
+    path = f"namespaces/{namespace}/quotas/{name}"
+    quota = a_quota(name=name, namespace=namespace)
+    return await user.request(
+        "PATCH", path, quota, params={"fieldManager": "user", **params}, headers={"Content-Type": APPLY}
+    )
 
 
 @pytest.mark.parametrize("params", [{}, SELECTS_MINE])
@@ -105,3 +114,36 @@ async def test_a_role_for_one_object_cannot_delete_a_collection(admin, user_with
     answer = await user_with("deletecollection", name="mine").request("DELETE", quotas, params=SELECTS_MINE)
 
     assert (answer.status, set(await labels(admin, namespace))) == (403, {"another", "mine"})
+
+
+@pytest.mark.parametrize("params", [{}, {"dryRun": "All"}])
+async def test_applying_a_missing_object_needs_the_verb_create(admin, user_with, namespace, params) -> None:
+    user = user_with("get", "patch")
+
+    refused = await apply(user, namespace, "new", **params)
+
+    assert refused.status == 403
+    assert mentions(refused.message, "cannot create", "new")
+    assert set(await labels(admin, namespace)) == {"another", "mine"}
+    assert (await apply(user, namespace, "mine", **params)).status == 200
+
+
+async def test_a_role_for_one_name_can_create_that_object_by_applying_it(user_with, namespace) -> None:
+    user = user_with("create", "patch", name="new")
+
+    assert (await apply(user, namespace, "new")).status == 201
+
+
+async def test_an_apply_in_a_batch_also_needs_the_verb_create(cluster, admin, connect, namespace, quotas) -> None:
+    def may(review) -> bool:
+        asked = review["resourceAttributes"]
+        return is_always_allowed(review) or asked["verb"] == "patch" or asked.get("subresource") == "batch"
+
+    cluster.may = may
+    body = encode(a_quota(name="new", namespace=namespace)).decode()
+    path = f"{GROUP_PATH}/{quotas}/new?fieldManager=user"
+    item = {"method": "PATCH", "path": path, "contentType": APPLY, "body": body}
+
+    answer = await Api(connect(namespace)).request("POST", f"{quotas}/-/batch", [item])
+
+    assert (answer.body["code"], set(await labels(admin, namespace))) == (403, {"another", "mine"})

@@ -1,6 +1,7 @@
 """Handles PATCH requests for an object or its status. The body's media type determines the type of patch."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Final
 
 from aiohttp import web
@@ -77,7 +78,7 @@ async def _apply(
     api: Api, rest: Rest, exchange: Exchange, representation: Representation, data: bytes
 ) -> web.StreamResponse:
     info = exchange.info
-    options = query.apply_options(info.query)
+    options = replace(query.apply_options(info.query), authorize_create=exchange.authorize_create)
     try:
         config = await decode_document(exchange, APPLY, data)
     except codec.DecodeError as error:
