@@ -54,14 +54,20 @@ spec:
       variables.gracePeriod > 5 && oldObject.metadata.?generation.orValue(0) != 1
       ? 'a spec that may have changed and a grace period above 5 seconds' : ''
   # kube-apiserver evaluates a forced deletion again after it has stored the grace period of 0 and raised the generation.
+  # The grace period alone proves nothing, because server-side apply can create a pod that has one.
   - name: isRestrictedDeletion
     expression: >-
       request.operation == 'DELETE' &&
-      oldObject.metadata.?deletionGracePeriodSeconds.orValue(1) != 0 &&
+      !(has(oldObject.metadata.deletionTimestamp) && oldObject.metadata.?deletionGracePeriodSeconds.orValue(1) == 0) &&
       oldObject.spec.?nodeName.orValue('') != '' &&
       !(oldObject.?status.?phase.orValue('') in ['Succeeded', 'Failed']) &&
       !authorizer.group('').resource('pods').check('delete').allowed()
   validations:
+  # Only server-side apply can create such a pod. With a grace period of 0, it would look as if this policy had
+  # already allowed its forced deletion. Nobody is exempt, because deployment tools apply tenants' files.
+  - expression: request.operation != 'CREATE' || !has(object.metadata.deletionTimestamp)
+    reason: Forbidden
+    message: In a metered namespace, a new pod can't have a metadata.deletionTimestamp. Leave out that field.
   # Without a grace period, an ordinary deletion is a forced one.
   # Nobody is exempt from this rule, because controllers create and delete pods on a tenant's behalf.
   - expression: request.operation == 'DELETE' || variables.gracePeriod != 0 || variables.obstacle == ''

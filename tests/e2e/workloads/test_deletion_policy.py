@@ -86,6 +86,7 @@ def check_pods(cluster: RealCluster, namespace: str) -> None:
         cluster.wait(lambda: bool(attempt("create", "--dry-run=server", "-f-", body=hasty)))
         check_forced_deletions(cluster, namespace)
         check_pods_without_a_grace_period(cluster, namespace)
+        check_forged_deletions(cluster, namespace)
         assert attempt("delete", "pod/bound", "--grace-period=3600", "--wait=false") == ""
         assert attempt("delete", "pod/bound", *force) == "quotaapi-pod-deletion"
         cluster.wait(lambda: evict(0) == "quotaapi-pod-eviction")
@@ -139,6 +140,28 @@ def check_pods_without_a_grace_period(cluster: RealCluster, namespace: str) -> N
     assert b"more than one container" in debugged.stderr
     assert attempt("delete", "pod/puller", "--grace-period=6", "--wait=false") == policy
     assert attempt("delete", "pod/puller") == ""
+
+
+def check_forged_deletions(cluster: RealCluster, namespace: str) -> None:
+    """Server-side apply can create a pod with the metadata of a deletion, which an ordinary create clears."""
+    attempt = partial(refusing_policy, cluster, namespace)
+    policy = "quotaapi-pod-deletion"
+    apply = ("apply", "--server-side", "-f-")
+    force = ("delete", "--force", "--grace-period=0", "pod")
+
+    def forged(name: str, **metadata: object) -> Object:
+        pod = bound_pod(name, namespace, STALLING["post-start"])
+        pod["metadata"] |= {"deletionGracePeriodSeconds": 0, **metadata}
+        return pod
+
+    assert attempt(*apply, body=forged("no-grace")) == ""
+    assert attempt(*force, "no-grace") == policy
+
+    deleted = forged("deleted", deletionTimestamp="2100-01-01T00:00:00Z")
+    assert attempt(*apply, body=deleted) == policy
+    assert attempt("create", "-f-", body=deleted) == ""
+    assert attempt(*force, "deleted") == policy
+    cluster.kubectl("-n", namespace, *force, "no-grace", "deleted")
 
 
 def check_claims(cluster: RealCluster, namespace: str) -> None:
