@@ -1,4 +1,4 @@
-"""Computes the usage of a PersistentVolumeClaim, in the same way as core ResourceQuota in Kubernetes 1.34."""
+"""Computes the usage of a PersistentVolumeClaim, following core ResourceQuota in Kubernetes 1.34."""
 
 from typing import Final
 
@@ -50,7 +50,8 @@ def _usage(claim: Object, size: Nanos, in_shoot: bool) -> Usage:
     size = -(-size // NANOS) * NANOS
     usage = {"persistentvolumeclaims": NANOS, _STORAGE: size}
     annotations = claim["metadata"].get("annotations") or {}
-    if name := annotations.get(BETA_CLASS, (claim.get("spec") or {}).get("storageClassName")):
+    # Unlike a ResourceQuota, ignore an empty annotation. Kubernetes lets a tenant add one to a bound claim.
+    if name := annotations.get(BETA_CLASS) or (claim.get("spec") or {}).get("storageClassName"):
         usage |= {f"{name}{OF_STORAGE_CLASS}{key}": nanos for key, nanos in usage.items()}
         if in_shoot:
             usage[f"pvc.{name}"] = size

@@ -258,6 +258,18 @@ def test_the_beta_annotation_names_the_class_which_in_a_shoot_is_also_charged_as
     assert found.usage["pvc.gold"] == found.usage["requests.storage"]
 
 
+def test_an_empty_beta_annotation_does_not_hide_the_class() -> None:
+    claim = volume_claim("1Gi", "gold", annotations={"volume.beta.kubernetes.io/storage-class": ""})
+    claim["status"] |= {"phase": "Bound", "capacity": {"storage": "1Gi"}}
+    plain = nanos({"persistentvolumeclaims": 1, "requests.storage": "1Gi"})
+    of_class = {GOLD + metric: amount for metric, amount in plain.items()}
+
+    found = price("persistentvolumeclaims", claim)
+
+    assert of_class.items() <= found.usage.items()
+    assert of_class.items() <= (found.running or {}).items()
+
+
 def test_a_class_that_no_quota_could_name_does_not_make_a_claim_free() -> None:
     found = cost_of(a_meter("persistentvolumeclaims"), volume_claim("1Gi", "Not A Name"))
 
