@@ -30,6 +30,7 @@ from admission.plugins.gardener.reference_manager import ReferenceManager
 from admission.plugins.lookups import MeteredClusters
 from admission.plugins.metering.claim_owners import ClaimOwners
 from admission.plugins.metering.cluster_lifecycle import ClusterLifecycle
+from admission.plugins.metering.expired_claims import ExpiredClaims
 from admission.plugins.metering.meter_expressions import MeterExpressions
 from admission.plugins.namespace_lifecycle import NamespaceLifecycle
 from admission.plugins.rights.binding_rights import BindingRights
@@ -180,6 +181,7 @@ def _clients_only(
         config,
         ClusterLifecycle(access.references, metered),
         ClaimRights(access.references, access.namespaces, newest),
+        ExpiredClaims(server.clock),
         DeletionConfirmation(access.namespaces, required=config.require_deletion_confirmation),
         ProtectedFinalizers(config.protected_finalizers, access.references),
         QuotaRequests(newest, access.references, server.clock),

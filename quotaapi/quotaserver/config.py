@@ -35,6 +35,7 @@ REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
     "ClusterLifecycle": "without it, a meter could pass its cluster off as another one",
     "EvictionRights": "without it, anyone who can edit a quota could have pods evicted",
     "ExpirationAnnotation": "without it, clusters would live longer than their quotas allow",
+    "ExpiredClaims": "without it, a program could go ahead with a claim that the server releases at once",
     "MeterExpressions": "without it, a Meter with an invalid expression would block every object that it meters",
     "NamespaceSelectors": "without it, any quota owner could block any namespace",
     "QuotaAdmission": "it stores every object together with its usage",

@@ -1,1 +1,1 @@
-"""The plugins for Meters (`meter_expressions`), clusters (`cluster_lifecycle`) and claims (`claim_owners`)."""
+"""The plugins for Meters, clusters and claims."""

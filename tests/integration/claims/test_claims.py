@@ -12,6 +12,8 @@ from tests.helpers.waiting import until
 LICENSES = "example.com/licenses"
 CLAIM = "namespaces/garden-dev/quotaclaims/claim"
 MERGE = {"Content-Type": "application/merge-patch+json"}
+APPLY = {"Content-Type": "application/apply-patch+yaml"}
+PAST = "2020-01-01T00:00:00Z"
 
 
 async def have_quota(api: Api, metrics: dict[str, str], scope: str = "secret") -> None:
@@ -192,6 +194,24 @@ async def test_an_expiration_time_that_go_cannot_parse_is_refused(api: Api) -> N
     assert answer.body["details"]["causes"][0]["field"] == "spec.expirationTime"
 
 
+async def test_a_claim_that_has_already_expired_cannot_be_created(api: Api) -> None:
+    claim = a_claim(binding=None, expirationTime=PAST)
+
+    created = await api.create(claim)
+    applied = await api.request("PATCH", CLAIM, claim, headers=APPLY, params={"fieldManager": "test"})
+
+    for answer in (created, applied):
+        assert answer.status == 403, answer
+        assert answer.causes == [("spec.expirationTime", "FieldValueInvalid")]
+
+
+async def test_an_existing_claim_can_be_applied_with_a_time_that_has_passed(api: Api) -> None:
+    for time, status in (("2999-01-01T00:00:00Z", 201), (PAST, 200)):
+        claim = a_claim(binding=None, expirationTime=time)
+        answer = await api.request("PATCH", CLAIM, claim, headers=APPLY, params={"fieldManager": "test"})
+        assert answer.status == status, answer
+
+
 async def test_a_table_shows_the_charge_and_the_object(api: Api) -> None:
     ref = {"group": "apps", "resource": "deployments", "name": "web"}
     await api.have(a_claim(binding=None, objectRef=ref, expirationTime="2999-01-01T00:00:00Z"))
@@ -221,11 +241,13 @@ async def test_a_grant_raises_the_limit_of_a_qualified_metric(api: Api) -> None:
 
 async def test_the_server_deletes_expired_and_orphaned_claims(api: Api, server: ServerProcess) -> None:
     await have_quota(api, {LICENSES: "5"})
-    owner = (await api.create(a_claim("owner", expirationTime="2020-01-01T00:00:00Z"))).body
+    owner = (await api.create(a_claim("owner"))).body
     owned = a_claim("owned")
     reference = {key: owner[key] for key in ("apiVersion", "kind")}
     owned["metadata"]["ownerReferences"] = [reference | {"name": "owner", "uid": owner["metadata"]["uid"]}]
     await api.have(owned, a_claim(expirationTime="2999-01-01T00:00:00Z"))
+    backdated = await api.patch("QuotaClaim", "garden-dev", "owner", {"spec": {"expirationTime": PAST}})
+    assert backdated.status == 200, backdated
 
     sample = (
         f'quotaapi_quota_used{{metric="{LICENSES}",quota="quota",'
