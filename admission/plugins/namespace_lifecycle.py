@@ -8,6 +8,7 @@ from admission.attributes import Attributes, CreateAttributes, DeleteAttributes,
 from admission.claims import FOR_OBSERVATION
 from admission.cluster_lookups import NamespaceLookup, NamespacePhase
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST, is_granted
 from apis.meta import errors
 from apis.meta.errors import StatusError
 
@@ -20,6 +21,9 @@ class NamespaceLifecycle:
     There are two exceptions for claims. A client that reports observed usage, such as the meter, may create
     an empty claim in a terminating namespace, because objects that still exist have to be counted. And a
     claim may be updated after its namespace is gone, so that its finalizer can still be removed.
+
+    A QuotaRequest may also be updated after its namespace is gone, if it then grants nothing. Otherwise, its grant
+    could neither expire nor be revoked, and would keep raising a quota that other namespaces share.
     """
 
     def __init__(self, namespaces: NamespaceLookup) -> None:
@@ -29,7 +33,7 @@ class NamespaceLifecycle:
         namespace = attributes.namespace
         if not namespace or isinstance(attributes, DeleteAttributes):
             return
-        if attributes.resource is QUOTA_CLAIM and isinstance(attributes, UpdateAttributes):
+        if isinstance(attributes, UpdateAttributes) and _needs_no_namespace(attributes):
             return
         phase = await self._namespaces.phase(namespace)
         if phase is None:
@@ -37,6 +41,10 @@ class NamespaceLifecycle:
         adds = isinstance(attributes, CreateAttributes) and FOR_OBSERVATION not in attributes.relied_on
         if phase is NamespacePhase.TERMINATING and adds:
             raise _terminating(attributes)
+
+
+def _needs_no_namespace(update: UpdateAttributes) -> bool:
+    return update.resource is QUOTA_CLAIM or (update.resource is QUOTA_REQUEST and not is_granted(update.obj))
 
 
 def _terminating(attributes: Attributes) -> StatusError:
