@@ -1,0 +1,57 @@
+"""Keeps a later run of `quotaapi register` from undoing an earlier one, only because a flag was omitted."""
+
+from apis.meta.unstructured import at, dict_at, list_at, text_at
+from quotaapi.cli.register.apply import RegistrationFailed
+from quotaapi.cli.register.objects import NAME, ServiceLocation, api_service, endpoints, path_of, service
+from quotaapi.kube.api_client import KubeClient
+from quotaapi.kube.objects import find
+
+
+async def registered_location(client: KubeClient) -> ServiceLocation | None:
+    """Returns where kube-apiserver looks for the server, or None if none is registered. Raises KubeError."""
+    reference = dict_at(await find(client, path_of(api_service(ServiceLocation(), b""))), "spec", "service")
+    if not reference:
+        return None
+    namespace = reference["namespace"]
+    host = await _external_name(client, ServiceLocation(namespace))
+    return ServiceLocation(namespace, host, reference.get("port", ServiceLocation().port))
+
+
+async def _external_name(client: KubeClient, location: ServiceLocation) -> str:
+    """Returns the host that the Service points to, or an empty string if it is missing or points to pods."""
+    stored = await find(client, path_of(service(location)))
+    if stored is None or at(stored, "spec", "selector"):
+        return ""
+    if name := text_at(stored, "spec", "externalName"):
+        return name
+    subsets = list_at(await find(client, path_of(endpoints(location))), "subsets")
+    return next((text_at(address, "ip") for subset in subsets for address in list_at(subset, "addresses")), "")
+
+
+async def refuse_unasked_move(
+    client: KubeClient, location: ServiceLocation, *, has_namespace: bool, has_port: bool
+) -> None:
+    """Raises RegistrationFailed if the default of an omitted flag differs from what is registered.
+
+    `has_namespace` and `has_port` say whether the user has passed those flags.
+    """
+    registered = await registered_location(client)
+    if registered is None:
+        return
+    omitted = []
+    ways_to_move = []
+    if not has_namespace and registered.namespace != location.namespace:
+        omitted.append(f"--namespace {registered.namespace}")
+        ways_to_move.append(f"pass --namespace {location.namespace}")
+    if registered.external_name and not location.external_name:
+        omitted.append(f"--external-name {registered.external_name}")
+        ways_to_move.append(f"first run `kubectl delete service {NAME} -n {registered.namespace}`")
+    if not has_port and registered.port != location.port:
+        omitted.append(f"--port {registered.port}")
+        ways_to_move.append(f"pass --port {location.port}")
+    if omitted:
+        flags = " ".join(omitted)
+        raise RegistrationFailed(
+            f"the server was registered with {flags}, so this command would move it. Nothing was changed.\n"
+            f"Repeat the command with all of its earlier flags. To move the server, {', and '.join(ways_to_move)}."
+        )
