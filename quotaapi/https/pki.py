@@ -1,5 +1,6 @@
 """Issues certificate authorities and the certificates that they sign. Keys are ECDSA P-256."""
 
+import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -14,6 +15,8 @@ _BACKDATE = timedelta(minutes=5)
 
 
 _AUTHORITY_NAME = "quotaapi-ca"
+
+_CERTIFICATE_BLOCK = re.compile(rb"-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]*-----END [A-Z0-9 ]+-----")
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +132,14 @@ def is_issued_here(cert: x509.Certificate) -> bool:
     """Returns whether the certificate was issued by a CA that `issue_authority` created."""
     names = cert.issuer.get_attributes_for_oid(NameOID.COMMON_NAME)
     return any(str(name.value).startswith(f"{_AUTHORITY_NAME}@") for name in names)
+
+
+def only_certificates(pem: bytes) -> bytes:
+    """Returns the certificates in a PEM file, without any private key that is stored with them.
+
+    It doesn't parse them, because OpenSSL and Go accept some certificates that the package cryptography rejects.
+    """
+    return b"".join(block + b"\n" for block in _CERTIFICATE_BLOCK.findall(pem))
 
 
 def _builder(name: x509.Name, issuer: x509.Name, now: datetime) -> x509.CertificateBuilder:

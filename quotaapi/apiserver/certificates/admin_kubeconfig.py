@@ -12,6 +12,7 @@ from apis.meta.unstructured import text_at
 from quotaapi.apiserver.certificates.authorities import ServerCertificate
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, is_own_certificate, users_in, write_private
 from quotaapi.apiserver.options.config import Config
+from quotaapi.https.pki import only_certificates
 
 _NAME = "quotaapi"
 _LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}  # noqa: S104 -- nothing is bound here
@@ -51,7 +52,8 @@ class AdminAccess:
     def write_kubeconfig(self) -> None:
         """Writes the kubeconfig file, unless it is already up to date. Raises OSError on failure."""
         self.check_kubeconfig()
-        cluster = {"server": self.url, "certificate-authority-data": _inline(self.ca)}
+        trusted = only_certificates(self.ca.read_bytes())
+        cluster = {"server": self.url, "certificate-authority-data": b64encode(trusted).decode()}
         user = {"client-certificate-data": _inline(self.cert), "client-key-data": _inline(self.key)}
         content = codec.encode_yaml(
             {

@@ -13,6 +13,7 @@ from typing import Final
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.cli.register.objects import path_of
+from quotaapi.https.pki import only_certificates
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.objects import remove
@@ -70,7 +71,7 @@ def cluster_entry(own: Object, cluster_ca: bytes, url: str = "") -> Object:
         entry["tls-server-name"] = own["tls-server-name"]
     has_public_certificate = not (url or own_ca or "insecure-skip-tls-verify" in own)
     if not has_public_certificate:
-        bundle = b"".join(dict.fromkeys(pem.strip() + b"\n" for pem in (own_ca, cluster_ca) if pem))
+        bundle = b"".join(dict.fromkeys(only_certificates(pem) for pem in (own_ca, cluster_ca)))
         entry["certificate-authority-data"] = b64encode(bundle).decode()
     return entry
 

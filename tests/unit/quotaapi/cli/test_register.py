@@ -1,6 +1,6 @@
 """The objects that register the server at a cluster, and its serving certificate."""
 
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from apis.garden.v1beta1.register import RESOURCES
+from quotaapi.cli.register.account_access import cluster_entry
 from quotaapi.cli.register.command import run
 from quotaapi.cli.register.objects import ServiceLocation, path_of, registration, serving_secret
 from quotaapi.https.service_certificate import (
@@ -56,6 +57,19 @@ def test_an_unsuitable_ca_file_is_refused_even_in_a_dry_run(capsys, tmp_path, co
     assert (code, said.out) == (1, "")
     assert said.err.startswith("quotaapi register: ")
     assert mentions(said.err, bundle, *facts)
+
+
+@pytest.mark.parametrize("field", ["certificate-authority", "certificate-authority-data"])
+@pytest.mark.parametrize("newline", [b"\n", b"\r\n"])
+def test_the_kubeconfig_of_a_server_or_a_member_gets_no_private_key(tmp_path, field, newline) -> None:
+    made = issue_service_certificate(["localhost"], NOW)
+    combined = tmp_path / "combined.pem"
+    combined.write_bytes((made.cert + made.key).replace(b"\n", newline))
+    value = b64encode(combined.read_bytes()).decode() if field.endswith("-data") else str(combined)
+
+    entry = cluster_entry({"server": "https://localhost", field: value}, made.ca_bundle)
+
+    assert b64decode(entry["certificate-authority-data"]).split() == (made.cert + made.ca_bundle).split()
 
 
 def test_a_missing_ca_file_is_reported_with_its_option(capsys, tmp_path) -> None:

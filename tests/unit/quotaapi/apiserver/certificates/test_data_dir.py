@@ -2,6 +2,7 @@
 
 import ssl
 import stat
+from base64 import b64decode
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -14,6 +15,7 @@ from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, ensure_certificates
 from quotaapi.apiserver.certificates.dynamic_certificates import DynamicClientCA, DynamicServingCertificate
+from quotaapi.apiserver.options.config import Config
 from quotaapi.https.serving_context import server_context
 from tests.helpers.network.pki import Authority
 
@@ -180,6 +182,18 @@ def test_the_kubeconfig_holds_all_that_kubectl_needs(tmp_path) -> None:
     assert config["clusters"][0]["cluster"]["server"] == "https://127.0.0.1:1"
     assert set(config["users"][0]["user"]) == {"client-certificate-data", "client-key-data"}
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
+
+
+def test_the_kubeconfig_does_not_get_the_private_key_of_the_server(tmp_path) -> None:
+    made = ensure(tmp_path)
+    combined = tmp_path / "combined.pem"
+    combined.write_bytes(made.server_key.read_bytes() + made.server_cert.read_bytes() + made.ca_cert.read_bytes())
+    access = AdminAccess.of(Config(data_dir=tmp_path, tls_cert_file=combined, tls_private_key_file=combined), 1)
+
+    access.write_kubeconfig()
+
+    cluster = codec.decode_yaml(access.kubeconfig.read_bytes()).value["clusters"][0]["cluster"]
+    assert b64decode(cluster["certificate-authority-data"]) == made.server_cert.read_bytes() + made.ca_cert.read_bytes()
 
 
 def test_the_kubeconfig_is_only_replaced_while_all_its_credentials_are_ours(tmp_path) -> None:
