@@ -1,8 +1,21 @@
 """Keeps a later run of `quotaapi register` from undoing an earlier one, only because a flag was omitted."""
 
+from base64 import b64decode
+
+from apis.group import GROUP, VERSION
 from apis.meta.unstructured import at, dict_at, list_at, text_at
+from quotaapi.apiserver.certificates.data_dir import is_own_certificate
 from quotaapi.cli.register.apply import RegistrationFailed
-from quotaapi.cli.register.objects import NAME, ServiceLocation, api_service, endpoints, path_of, service
+from quotaapi.cli.register.objects import (
+    NAME,
+    SERVING_SECRET,
+    ServiceLocation,
+    api_service,
+    endpoints,
+    path_of,
+    service,
+)
+from quotaapi.https.service_certificate import ServiceCertificate, is_issued_here
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.objects import find
 
@@ -54,4 +67,26 @@ async def refuse_unasked_move(
         raise RegistrationFailed(
             f"the server was registered with {flags}, so this command would move it. Nothing was changed.\n"
             f"Repeat the command with all of its earlier flags. To move the server, {', and '.join(ways_to_move)}."
+        )
+
+
+async def refuse_replacing_certificate(
+    client: KubeClient, location: ServiceLocation, found: ServiceCertificate
+) -> None:
+    """Raises RegistrationFailed if the server uses the operator's own certificate. `found` comes from its Secret."""
+    advice = (
+        "Nothing was changed.\nTo keep the certificate, pass its CAs with --ca-file. To generate one instead, first"
+    )
+    if (found.cert or found.key) and not is_issued_here(found):
+        raise RegistrationFailed(
+            f"Secret {location.namespace}/{SERVING_SECRET} has a certificate that quotaapi didn't issue. "
+            f"{advice} delete the Secret."
+        )
+    # A server outside the cluster needs no Secret, so only the APIService shows whose certificate it uses.
+    registered = await find(client, path_of(api_service(location, b"")))
+    bundle = b64decode(text_at(registered, "spec", "caBundle"))
+    if location.external_name and bundle and not is_own_certificate(bundle):
+        raise RegistrationFailed(
+            f"the APIService's caBundle has a CA that quotaapi didn't create. {advice} remove the caBundle with "
+            f"`kubectl edit apiservice {VERSION}.{GROUP}`."
         )
