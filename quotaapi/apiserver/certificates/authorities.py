@@ -127,3 +127,10 @@ def first_expiry(pem: bytes) -> datetime | None:
     with suppress(ValueError):
         return min(cert.not_valid_after_utc for cert in x509.load_pem_x509_certificates(pem))
     return None
+
+
+def last_expiry(pem: bytes) -> datetime | None:
+    """Like `first_expiry`, but returns the latest expiry time."""
+    with suppress(ValueError):
+        return max(cert.not_valid_after_utc for cert in x509.load_pem_x509_certificates(pem))
+    return None

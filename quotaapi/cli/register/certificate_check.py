@@ -7,7 +7,7 @@ Service, even if the Service points to an external host. As in Go, a certificate
 import asyncio
 import ssl
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import Final
 
 from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate
@@ -78,6 +78,15 @@ async def check_server(host: str, port: int, bundle: bytes, name: str) -> bool:
     except (OSError, TimeoutError):
         return False
     return True
+
+
+async def served_expiry(host: str, port: int, bundle: bytes, name: str) -> datetime | None:
+    """Returns when a running server's certificate expires, or None if no server with a trusted one responds."""
+    try:
+        certificate = await _handshake(host, port, _context(bundle), name)
+    except (OSError, TimeoutError, ValueError):  # An empty or malformed bundle raises ValueError.
+        return None
+    return datetime.fromtimestamp(ssl.cert_time_to_seconds(str(certificate["notAfter"])), UTC)
 
 
 async def _names_at(host: str, port: int, bundle: bytes) -> Sequence[str] | None:
