@@ -13,7 +13,7 @@ and no etcd revision. So two exports of the same data are identical, and can be 
 """
 
 import hashlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import IO, Final, NamedTuple
 
 from apis.meta.storage.record import HEADER_FIELDS, Header, Record
@@ -65,10 +65,10 @@ class ExportWriter:
         self._file.write(line + b"\n")
 
 
-def check_export(file: IO[bytes]) -> Summary:
+def check_export(file: IO[bytes], visit: Callable[[Record], None] = lambda _record: None) -> Summary:
     """Validates a whole export, including its checksum, and returns its summary. Raises InvalidExport.
 
-    It reads from the file's current position, so the file may be a pipe.
+    It reads from the file's current position, so the file may be a pipe. It passes each record to `visit`.
     """
     digest = hashlib.sha256()
     lines = _lines(file)
@@ -86,11 +86,12 @@ def check_export(file: IO[bytes]) -> Summary:
             if next(lines, None):
                 raise _damaged(f"it continues after line {number}, which ends the export")
             return summary
-        key = _record(number, fields).key
-        if key <= previous_key:
+        record = _record(number, fields)
+        if record.key <= previous_key:
             raise _damaged(f"line {number} is repeated or out of order")
-        previous_key = key
+        previous_key = record.key
         digest.update(line)
+        visit(record)
     raise _damaged("its last line is missing, so the export or the copy didn't finish")
 
 
