@@ -75,14 +75,14 @@ def axe_source() -> str:
 
 
 @contextmanager
-def chromium() -> Iterator["Browser"]:
+def chromium(*flags: str) -> Iterator["Browser"]:
     binary = shutil.which("chromium")
     driver = shutil.which("chromedriver")
     if not (binary and driver):
         missing_tool("chromium or chromedriver is missing: apt-get install chromium chromium-driver")
     options = Options()
     options.binary_location = binary
-    options.arguments.extend(FLAGS.split())
+    options.arguments.extend([*FLAGS.split(), *flags])
     if os.geteuid() == 0:
         options.add_argument("--no-sandbox")  # it does not start as root otherwise
     with WebDriver(options, Service(driver)) as running:
