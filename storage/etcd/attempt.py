@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from apis.meta.backoff import Backoff
 from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.transaction import (
+    Corrupt,
     NoSpace,
     OutcomeUnknown,
     TooLarge,
@@ -146,6 +147,9 @@ class Attempt:
             return await self._find_out(lost)
         except NoSpace as error:
             await self._handle_no_space(error, outstanding=False)
+        except Corrupt as error:
+            self._store.space_alarm.log_corruption()
+            fail(self._group.members, Corrupt, str(error))
         except (TransactionError, StorageError) as error:
             fail(self._group.members, Unavailable, str(error))
         return ()

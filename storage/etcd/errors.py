@@ -15,7 +15,7 @@ import aiohttp
 from etcd3 import errors as etcd3_errors
 from etcd3.errors.go_grpc_codes import GRPCCode
 
-from apis.meta.storage.transaction import NoSpace, TooLarge, TransactionError, Unavailable
+from apis.meta.storage.transaction import Corrupt, NoSpace, TooLarge, TransactionError, Unavailable
 from storage.etcd import wire
 from storage.interface import Expired, StorageError
 
@@ -61,6 +61,7 @@ _MEANINGS: Mapping[type[Exception], type[Exception]] = {
     etcd3_errors.ErrRequestTooLarge: TooLarge,
     etcd3_errors.ErrTooManyOps: TooManyOperations,
     etcd3_errors.ErrNoSpace: NoSpace,
+    etcd3_errors.ErrCorrupt: Corrupt,
     etcd3_errors.ErrTooManyRequests: Unavailable,
 }
 

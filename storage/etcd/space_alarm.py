@@ -2,10 +2,13 @@
 
 When that happens, etcd raises the NOSPACE alarm and refuses writes from all clients until space has been freed
 and the alarm cleared (`space_recovery.py`). Reads and watches keep working.
+
+etcd's only other alarm, CORRUPT, has the same effect. Only an administrator can deal with it, so it is just logged.
 """
 
 import asyncio
 import logging
+import math
 import re
 import time
 from collections.abc import Callable
@@ -19,15 +22,17 @@ from storage.interface import StorageError
 WARN_SECONDS: Final = 60.0
 """The minimum interval between log messages while the alarm is active."""
 ALARM: Final = "NOSPACE"
+CORRUPT: Final = "CORRUPT"
+CORRUPTION_GUIDE: Final = 'docs/tasks/etcd.md, "etcd is corrupt"'
 _LIMIT_SECONDS: Final = 60.0
 _LIMIT_METRIC: Final = re.compile(r"^etcd_server_quota_backend_bytes ([1-9][\d.e+]*)$", re.MULTILINE)
 
 _log = logging.getLogger(__name__)
 
 
-def has_alarm(status: wire.Message) -> bool:
-    """Returns whether a member's status reports the NOSPACE alarm."""
-    return any(ALARM in alarm for alarm in status.get("errors", ()))
+def has_alarm(status: wire.Message, name: str = ALARM) -> bool:
+    """Returns whether a member's status reports an alarm, by default NOSPACE."""
+    return any(name in alarm for alarm in status.get("errors", ()))
 
 
 async def read_limit(client: Client, url: str) -> int:
@@ -47,6 +52,7 @@ class SpaceAlarm:
         self._client = client
         self._monotonic = monotonic
         self._warned_at = 0.0
+        self._corruption_logged_at = -math.inf
         self.full = False
         self.database_bytes = 0
         """The size of etcd's database file, or 0 if it isn't known yet."""
@@ -68,6 +74,13 @@ class SpaceAlarm:
             )
         self.full = True
 
+    def log_corruption(self) -> None:
+        """Logs that etcd has raised the alarm CORRUPT, at most once in `WARN_SECONDS`."""
+        instant = self._monotonic()
+        if instant - self._corruption_logged_at >= WARN_SECONDS:
+            self._corruption_logged_at = instant
+            _log.error("etcd has raised the alarm CORRUPT, so it refuses every write. See %s", CORRUPTION_GUIDE)
+
     async def check(self) -> None:
         """Reads the status of one etcd member, and updates the alarm's state from it.
 
@@ -83,6 +96,8 @@ class SpaceAlarm:
         self.database_bytes = wire.number(status, "dbSize")
         self.used_bytes = wire.number(status, "dbSizeInUse")
         self.limit_bytes = wire.number(status, "dbSizeQuota") or self.limit_bytes
+        if has_alarm(status, CORRUPT):
+            self.log_corruption()
         if has_alarm(status):
             self.raised()
         elif self.full:

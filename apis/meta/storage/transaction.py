@@ -121,6 +121,10 @@ class NoSpace(Unavailable):
     """The store is full and accepts no writes. Nothing was written."""
 
 
+class Corrupt(Unavailable):
+    """The store has found its data to be corrupt, and accepts no writes. Nothing was written."""
+
+
 class OutcomeUnknown(TransactionError):
     """etcd's response was lost, and it couldn't be determined in time whether the transaction was applied."""
 

@@ -4,6 +4,7 @@ from apis.meta import errors
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
 from apis.meta.storage.transaction import (
+    Corrupt,
     NoSpace,
     OutcomeUnknown,
     TooLarge,
@@ -24,6 +25,7 @@ RETRY_SECONDS = 1
 """The Retry-After value while etcd is unavailable. An etcd leader election takes about this long."""
 
 UNREADABLE = "the stored data is in a format that this version of the server cannot read; nothing was changed"
+_CORRUPT = "etcd has raised the alarm CORRUPT, and accepts no writes until an administrator repairs or restores it"
 
 LowerError = TransactionError | StorageError
 LOWER_ERRORS = (TransactionError, StorageError)
@@ -46,6 +48,8 @@ def read_error(error: LowerError) -> StatusError:
             message = "the server's data is missing, and an administrator must restore it"
             details = {"causes": [{"reason": WrongStore.CAUSE, "message": message}]}
             return StatusError(503, "ServiceUnavailable", message, details=details, retry_after_seconds=RETRY_SECONDS)
+        case Corrupt():
+            return errors.service_unavailable(_CORRUPT, RETRY_SECONDS)
         case Unavailable():
             return errors.service_unavailable("the server's storage cannot be reached", RETRY_SECONDS)
         case _:
@@ -70,6 +74,10 @@ def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> 
                 "etcd's database is full, so it accepts only reads: if this lasts for more than a "
                 "few minutes, an administrator must free up space or raise its --quota-backend-bytes; "
                 f"the {verb} of {subject} was not {_done(verb)}"
+            )
+        case Corrupt():
+            return errors.service_unavailable(
+                f"{_CORRUPT}; the {verb} of {subject} was not {_done(verb)}", RETRY_SECONDS
             )
         case Unavailable():
             return errors.service_unavailable(
