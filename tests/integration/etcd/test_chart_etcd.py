@@ -1,6 +1,7 @@
 """The chart's etcd, with its scripts, environment and certificate. Local processes stand in for its pods."""
 
 import asyncio
+import hashlib
 import os
 import re
 import shutil
@@ -19,6 +20,7 @@ from apis.meta.types.quantity import nanos_of
 from hack.generate_chart import CHART
 from quotaapi.cli import backup
 from quotaapi.cli.register.etcd_secret import etcd_files
+from tests.helpers.documented import example
 from tests.helpers.etcd.process import BINARIES
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.server.chart import rendered
@@ -35,6 +37,10 @@ LARGEST_ENTRY_BYTES = 256 * 1024
 """The size of all the writes that one tenant can have in progress, which a server may merge into one Raft entry."""
 ENTRIES_FOR_FOLLOWERS = 5000
 """How many entries etcd 3.5 keeps after a snapshot. It has no flag for this."""
+
+
+def digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()
 
 
 class Members:
@@ -132,6 +138,17 @@ class Members:
         self.stop(name)
         shutil.rmtree(self.directory / name)
 
+    def lose_log(self, name: str) -> bytes:
+        """Stops a member and deletes its write-ahead log. Returns the database that remains."""
+        self._running[name].terminate()
+        self.exit_code(name)
+        shutil.rmtree(self.directory / name / "data/member/wal")
+        return (self.directory / name / "data/member/snap/db").read_bytes()
+
+    def kept_databases(self, name: str) -> list[str]:
+        """Returns the digests of the databases that a member has moved aside, in sorted order."""
+        return sorted(digest(file.read_bytes()) for file in (self.directory / name).glob("data.kept-*/db"))
+
 
 @pytest.fixture
 async def members(tmp_path: Path) -> AsyncIterator[Members]:
@@ -160,6 +177,52 @@ async def test_a_member_without_its_volume_rejoins_also_after_a_renewal(members:
     await until(members.are_ready, seconds=90)
     assert members.values("key") == [b"first"] * 3
     assert len(members.run("etcdctl", "member", "list").stdout.splitlines()) == 3
+
+
+async def test_a_database_without_its_log_is_only_deleted_if_the_others_have_the_data(members: Members) -> None:
+    members.lose_log(NAMES[0])
+    members.start(NAMES[0])
+    await until(members.are_ready, seconds=90)
+    assert members.values("key") == [b"first"] * 3
+    assert members.kept_databases(NAMES[0]) == []
+
+    # The other two form a new cluster, which has a quorum but no data.
+    database = members.lose_log(NAMES[0])
+    for name in NAMES[1:]:
+        members.lose_volume(name)
+    members.start(*NAMES[1:])
+    await until(lambda: members.run("etcdctl", "member", "list").returncode == 0, seconds=90)
+    members.start(NAMES[0])
+    await until(members.are_ready, seconds=90)
+    assert members.kept_databases(NAMES[0]) == [digest(database)]
+
+
+@pytest.mark.skipif(not ETCD.with_name("etcdutl").exists(), reason="needs the image's etcd")
+async def test_the_only_member_keeps_each_database_without_a_log_and_the_guide_rescues_it(tmp_path: Path) -> None:
+    members = Members(tmp_path, count=1)
+    name = NAMES[0]
+    databases = []
+    try:
+        for value in ("first", "second"):
+            members.start(name)
+            await until(members.are_ready, seconds=90)
+            members.run("etcdctl", "put", "key", value).check_returncode()
+            databases.append(members.lose_log(name))
+        members.start(name)
+        await until(members.are_ready, seconds=90)
+        assert members.kept_databases(name) == sorted(map(digest, databases))
+
+        members.stop(name)
+        (tmp_path / "kept.db").write_bytes(databases[0])
+        add_checksum = example("docs/tasks/etcd.md", "add-checksum")
+        members.run("sh", "-ec", f'cd "$FOLDER"; {add_checksum}', FOLDER=str(tmp_path)).check_returncode()
+        snapshot = (tmp_path / "quotaapi.db").read_bytes()
+        members.run("sh", str(CHART / "etcd/restore"), stdin=snapshot, PAUSED="true").check_returncode()
+        members.start(name)
+        await until(members.are_ready, seconds=90)
+        assert members.values("key") == [b"first"]
+    finally:
+        members.stop(name)
 
 
 async def test_the_largest_entries_that_a_member_keeps_fit_its_heap(members: Members) -> None:
@@ -223,6 +286,9 @@ async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_al
 
     members.start(*NAMES[1:])
     assert [members.exit_code(name) for name in NAMES[1:]] == [1, 1]
+    # Each failed start leaves an empty database, which isn't worth keeping.
+    members.start(NAMES[1])
+    assert (members.exit_code(NAMES[1]), members.kept_databases(NAMES[1])) == (1, [])
 
     members.stop(NAMES[0])
     restore = ("sh", str(CHART / "etcd/restore"))
