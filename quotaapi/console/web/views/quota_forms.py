@@ -11,7 +11,7 @@ from typing import cast
 
 from aiohttp import web
 
-from apis.garden.v1beta1.common.fields import Action, action_of
+from apis.garden.v1beta1.common.fields import IN_USE, Action, action_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, EVICT
 from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
@@ -245,6 +245,8 @@ async def delete(visit: Visit) -> Screen:
     path = path_of("quotas", visit.namespace, visit.name)
     warnings: list[str] = []
     is_removed_at_once = False
+    # Only bindings keep a quota in use, and a quota with a selector has none. Its grants delay the removal by seconds.
+    selects = selector_of(quota) is not None
     with visit.attempt():
         trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
         warnings = confirming.warnings(trial)
@@ -254,12 +256,15 @@ async def delete(visit: Visit) -> Screen:
                 raise ConsoleError("The quota has changed in the meantime. Review it below, and then try again.", 409)
             options = {"preconditions": {"uid": visit.form.get("uid", "")}}
             stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
-            done = "deleting" if stays else "deleted"
+            deleting = "deleting-selecting" if selects else "deleting"
+            done = deleting if stays else "deleted"
             raise web.HTTPSeeOther(f"/?namespace={visit.namespace}&done={done}")
     return Screen(
         "quota_delete",
         quota=quota,
         warnings=warnings,
         is_removed_at_once=is_removed_at_once,
+        selects=selects,
+        finalizers=[name for name in quota["metadata"].get("finalizers", ()) if name != IN_USE],
         confirmation=confirming.fingerprints(quota["spec"], warnings),
     )
