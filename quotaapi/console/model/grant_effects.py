@@ -17,13 +17,13 @@ from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format
 from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.garden.v1beta1.quotas.budget import budget_metrics, unit_suffix
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
-from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.model.headroom import bindings_of
-from quotaapi.console.model.limits import AppliedLimit, applied_limits
+from quotaapi.console.model.limits import AppliedLimit, applied_limits, is_shared
 from quotaapi.console.text.names import metric_word, quota_name_of
 
 
@@ -56,17 +56,35 @@ class Increase:
         return all(other.enough for other in self.other_limits)
 
 
-def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppliedQuota]) -> list[Increase]:
+def increases(
+    request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppliedQuota], unapplied: RawQuota | None = None
+) -> list[Increase]:
     """Returns the effects of granting `terms` for a quota request.
 
     If the request was granted before, the new terms are treated as replacing that grant. `applied` are the
-    AppliedQuotas of the request's namespace. Terms that the API would reject are left out.
+    AppliedQuotas of the request's namespace, and `unapplied` is the requested Quota if it isn't among them.
+    Terms that the API would reject are left out.
     """
+    earlier = request["status"]["granted"] if is_granted(request) else {}
     quota = next((candidate for candidate in applied if quota_of(candidate) == quota_of(request)), None)
     if quota is None:
-        return []
+        return _raised_limits(unapplied, terms, earlier, ()) if unapplied and is_shared(unapplied) else []
     others = companions(quota, applied)
-    earlier = request["status"]["granted"] if is_granted(request) else {}
+    found = _raised_limits(quota, terms, earlier, others)
+    days = terms.get("additionalLifetimeDays")
+    now = quota["status"].get("clusterLifetimeDays")
+    if days and now:
+        before = now - earlier.get("additionalLifetimeDays", 0)
+        other_limits = list(_shorter_lifetimes(others, before + days))
+        text = f"from {before} to {before + days} ({days} more)"
+        found.append(Increase("days of lifetime", text, "", other_limits))
+    return found
+
+
+def _raised_limits(
+    quota: RawAnyQuota, terms: Object, earlier: ReadOnlyObject, others: Sequence[RawAppliedQuota]
+) -> list[Increase]:
+    """Returns the effects on a quota's limits and budgets if `terms` replace the grant `earlier`."""
     found = []
     for limits_of, path in ((applied_limits, ("metrics",)), (_budgets_as_limits, ("budget", "metrics"))):
         asked = _nanos(terms, path)
@@ -76,13 +94,6 @@ def increases(request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppl
                 before = own.limit.nanos - replaced.get(own.metric, 0)
                 same = [limit for limit in limits_of(others) if limit.metric == own.metric]
                 found.append(_increase(own, before, more, same, is_budget="budget" in path))
-    days = terms.get("additionalLifetimeDays")
-    now = quota["status"].get("clusterLifetimeDays")
-    if days and now:
-        before = now - earlier.get("additionalLifetimeDays", 0)
-        other_limits = list(_shorter_lifetimes(others, before + days))
-        text = f"from {before} to {before + days} ({days} more)"
-        found.append(Increase("days of lifetime", text, "", other_limits))
     return found
 
 
@@ -122,7 +133,7 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     return ", ".join(parts)
 
 
-def _budgets_as_limits(quotas: Iterable[RawAppliedQuota]) -> list[AppliedLimit]:
+def _budgets_as_limits(quotas: Iterable[RawAnyQuota]) -> list[AppliedLimit]:
     """Converts the quotas' budgets to AppliedLimits, treating the amount spent as the usage."""
     return [
         AppliedLimit(quota, name, Quantity.parse(entry["hard"]), nanos_of(entry["spent"]))

@@ -25,6 +25,14 @@ def team(site: Installation, home: str) -> str:
     return name
 
 
+@pytest.fixture
+def former_team(site: Installation, home: str, team: str) -> str:
+    change = {"spec": {"namespaceSelector": {"matchLabels": {"team": "another"}}}}
+    site.api("PATCH", f"namespaces/{home}/quotas/share", change).raise_for_status()
+    wait_until(lambda: not items(site, team, "appliedquotas"))
+    return team
+
+
 def test_a_grant_is_not_said_to_keep_a_deleted_quota_in_effect(site, home, team) -> None:
     Reader(site.url, ADMIN, f"/requests/{team}/more").press("Approve")
 
@@ -48,3 +56,28 @@ def test_a_finalizer_is_said_to_keep_a_deleted_quota_in_effect(site, home, team)
     page.press("Delete the quota")
     assert len(items(site, team, "appliedquotas")) == 1
     assert "binding" not in Reader(site.url, ADMIN, f"/quotas/{home}/share").texts(WARNING)[0]
+
+
+@pytest.mark.parametrize("role", ["administrator", "approver"])
+def test_a_request_from_a_former_namespace_shows_how_the_shared_quota_rises(site, home, former_team, role) -> None:
+    user = ADMIN if role == "administrator" else site.user(f"approver@{home}")
+    page = Reader(site.url, user, f"/requests/{former_team}/more")
+
+    page.shows(".increase", "from 4 to 12")
+    page.press("Approve")
+
+    assert items(site, home, "quotas")[0]["status"]["hard"] == {"pods": "12"}
+    page.shows(".increase", "from 4 to 12")
+
+
+def test_a_team_that_cannot_read_its_former_quota_is_not_told_that_nothing_changes(site, former_team) -> None:
+    page = Reader(site.url, site.user(f"edit@{former_team}"), f"/requests/{former_team}/more")
+
+    assert "nothing would change" not in page.text()
+    assert "no longer applies" in page.text()
+
+
+def test_the_plugin_shows_how_a_former_namespace_raises_the_shared_quota(site, former_team, capsys) -> None:
+    assert site.plugin(ADMIN, "approve", "more", "--yes", home=former_team) == 0
+
+    assert mentions(capsys.readouterr().err, "from 4 to 12", "no longer applies")

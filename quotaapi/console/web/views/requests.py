@@ -153,7 +153,7 @@ async def decide(visit: Visit) -> Screen:
         request=request,
         version=version,
         quotas=quotas,
-        increases=increases(request, _offered(request), quotas.applied),
+        increases=increases(request, _offered(request), quotas.applied, quotas.unapplied),
         effects=effects,
         chosen=decision.get("decision", ""),
         terms_shown=_terms_fingerprint(visit.form),
