@@ -124,6 +124,16 @@ def test_the_demo_has_the_account_of_the_examples(demo: Demo, clone: Path) -> No
             assert stored.get(field) == expected.get(field)
 
 
+@pytest.mark.parametrize("name", ["trial-quota", "trial-binding"])
+def test_kubectl_accepts_the_manifest(demo: Demo, clone: Path, tmp_path: Path, name: str) -> None:
+    manifest = tmp_path / "manifest.yaml"
+    manifest.write_text(example("README.md", name))
+
+    printed = in_second_shell(f"kubectl apply --dry-run=server -o name -f {manifest}", demo, clone)
+
+    assert ".garden.sapcloud.io/trial" in printed
+
+
 def test_the_web_ui_finds_the_account_and_its_projects(demo: Demo) -> None:
     account = "/quotas/garden-trial/trial-project"
     with requests.Session() as browser:
