@@ -15,6 +15,7 @@ from datetime import datetime
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.cli.register.objects import ServiceLocation, path_of, serving_secret
+from quotaapi.https.pki import only_certificates
 from quotaapi.https.service_certificate import (
     ServiceCertificate,
     is_usable,
@@ -52,4 +53,4 @@ def certificate_in(secret: Object | None) -> ServiceCertificate:
     """Returns the certificate in a Secret. Whatever is missing is empty."""
     data = dict_at(secret, "data")
     cert, key, bundle = (b64decode(data.get(field, "")) for field in ("tls.crt", "tls.key", "ca.crt"))
-    return ServiceCertificate(cert, key, bundle)
+    return ServiceCertificate(cert, key, only_certificates(bundle))
