@@ -26,8 +26,8 @@ A meter that is still running would recreate them within this time.
 class _Cluster(NamedTuple):
     """The cluster whose meter is uninstalled.
 
-    `uid` is empty if the cluster wasn't reached. `webhook_owner` is empty, unless nothing was removed and the webhook
-    belongs to another cluster.
+    `uid` is empty if the cluster wasn't reached. If nothing was removed because the webhook belongs to another
+    cluster, `webhook_owner` is that cluster's name.
     """
 
     name: str
@@ -126,8 +126,9 @@ async def _remove_objects(options: argparse.Namespace, cluster: KubeClient) -> _
             print(f"{what} deleted")
     if not is_webhook_checked:
         raise InstallationError(
-            "you may not read the meter's webhook, so it may still refuse pods. No claims were released. If the meter "
-            "only ran with --observe, pass --cluster NAME and --quota-kubeconfig, and leave out --kubeconfig"
+            "you don't have permission to read the meter's webhook, so it may still refuse pods. No claims were "
+            "released. If the meter only ran with --observe, pass --cluster NAME and --quota-kubeconfig, and leave "
+            "out --kubeconfig"
         )
     if removed:
         await asyncio.sleep(_REPAIR_SECONDS)

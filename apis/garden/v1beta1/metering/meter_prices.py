@@ -81,7 +81,7 @@ def rate_of_price(price: Object) -> Fraction:
     return Fraction(nanos_in(price, "perHour") or 0, nanos_in(price, "per") or NANOS)
 
 
-def price_text(price: Object) -> str:
+def _price_text(price: Object) -> str:
     """Formats a price as it was written, for example `0.04`, or `0.005/1Gi` if it has `per`."""
     return "/".join(filter(None, (coerce(price.get("perHour")), coerce(price.get("per")))))
 
@@ -156,7 +156,7 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
     found: dict[str, list[_Entry]] = {}
     for position, price in enumerate(list_at(meter, "spec", "prices")):
         if metric := canonical_metric(text_at(price, "metric")):
-            entry = _Entry(position, _conditions(price), rate_of_price(price), price_text(price))
+            entry = _Entry(position, _conditions(price), rate_of_price(price), _price_text(price))
             found.setdefault(metric, []).append(entry)
     return found
 

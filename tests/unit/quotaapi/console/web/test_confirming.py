@@ -1,8 +1,12 @@
 """A confirmation covers an effect whose figures have changed, but not one that names something else."""
 
+from types import SimpleNamespace
+from typing import cast
+
 import pytest
 
-from quotaapi.console.web.confirming import fingerprints
+from quotaapi.console.web.confirming import fingerprints, is_confirmed
+from quotaapi.console.web.visit import Visit
 
 
 @pytest.mark.parametrize(
@@ -17,3 +21,11 @@ from quotaapi.console.web.confirming import fingerprints
 )
 def test_only_figures_may_change(shown: str, now: str, *, is_same: bool) -> None:
     assert (fingerprints("change", [shown]) == fingerprints("change", [now])) is is_same
+
+
+def test_one_effect_does_not_confirm_two_that_only_differ_in_their_figures() -> None:
+    effects = ["Namespace 41 is over its limit.", "Namespace 42 is over its limit."]
+    visit = cast("Visit", SimpleNamespace(form={"confirm": fingerprints("change", effects[:1])}))
+
+    assert is_confirmed(visit, fingerprints("change", effects[:1]))
+    assert not is_confirmed(visit, fingerprints("change", effects))
