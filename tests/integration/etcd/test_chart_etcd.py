@@ -138,11 +138,14 @@ class Members:
         self.stop(name)
         shutil.rmtree(self.directory / name)
 
-    def lose_log(self, name: str) -> bytes:
+    def lose_log(self, name: str, *, keeps_directory: bool = False) -> bytes:
         """Stops a member and deletes its write-ahead log. Returns the database that remains."""
         self._running[name].terminate()
         self.exit_code(name)
-        shutil.rmtree(self.directory / name / "data/member/wal")
+        log = self.directory / name / "data/member/wal"
+        shutil.rmtree(log)
+        if keeps_directory:
+            log.mkdir()
         return (self.directory / name / "data/member/snap/db").read_bytes()
 
     def kept_databases(self, name: str) -> list[str]:
@@ -207,7 +210,7 @@ async def test_the_only_member_keeps_each_database_without_a_log_and_the_guide_r
             members.start(name)
             await until(members.are_ready, seconds=90)
             members.run("etcdctl", "put", "key", value).check_returncode()
-            databases.append(members.lose_log(name))
+            databases.append(members.lose_log(name, keeps_directory=value == "second"))
         members.start(name)
         await until(members.are_ready, seconds=90)
         assert members.kept_databases(name) == sorted(map(digest, databases))
