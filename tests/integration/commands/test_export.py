@@ -134,10 +134,10 @@ async def test_a_damaged_file_changes_nothing(tmp_path: Path, own_etcd_url: str)
 
 
 def with_owners(record: Record, owners: list[tuple[str, str]]) -> Record:
-    """Gives a record's object an owner of each API version and kind."""
+    """Gives a record's object an owner of each API version and kind, whose name tries to forge a line of output."""
     obj = record.object()
     obj["metadata"]["ownerReferences"] = [
-        {"apiVersion": version, "kind": kind, "name": "owner", "uid": f"uid-of-{kind}"} for version, kind in owners
+        {"apiVersion": version, "kind": kind, "name": "a\nb", "uid": f"uid-of-{kind}"} for version, kind in owners
     ]
     return Record(record.key, 0, 0, encode_body(obj), record.header)
 
