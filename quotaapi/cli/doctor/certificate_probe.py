@@ -31,8 +31,9 @@ async def read_expiry(client: KubeClient, api_service: Object) -> CertificateExp
     except KubeError:
         of_certificate = None  # The user may not be allowed to read Secrets.
     earliest = min(filter(None, (of_certificate, last_expiry(bundle))), default=None)
-    # A generated certificate expires together with its CA.
-    return CertificateExpiry(earliest, is_upper_bound=of_certificate is None and not is_own_certificate(bundle))
+    # A generated certificate expires together with its CA. But among several CAs, it may belong to an older one.
+    is_dated_by_ca = is_own_certificate(bundle) and first_expiry(bundle) == last_expiry(bundle)
+    return CertificateExpiry(earliest, is_upper_bound=of_certificate is None and not is_dated_by_ca)
 
 
 async def _certificate_expiry(client: KubeClient, bundle: bytes) -> datetime | None:

@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate
+from quotaapi.https.pki import only_certificates
 
 TIMEOUT_SECONDS: Final = 3.0
 
@@ -112,7 +113,7 @@ async def _handshake(
 
 def _context(bundle: bytes) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.load_verify_locations(cadata=bundle.decode())
+    context.load_verify_locations(cadata=only_certificates(bundle).decode())
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
     context.hostname_checks_common_name = False
     return context
