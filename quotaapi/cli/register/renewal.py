@@ -1,6 +1,8 @@
 """Keeps a later run of `quotaapi register` from undoing an earlier one, only because a flag was omitted."""
 
 from base64 import b64decode
+from collections.abc import Mapping
+from typing import Any
 
 from apis.group import GROUP, VERSION
 from apis.meta.unstructured import at, dict_at, list_at, text_at
@@ -20,9 +22,14 @@ from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.objects import find
 
 
+async def registered_service(client: KubeClient) -> Mapping[str, Any]:
+    """Returns the APIService's reference to its Service. It is empty if there is no APIService."""
+    return dict_at(await find(client, path_of(api_service(ServiceLocation(), b""))), "spec", "service")
+
+
 async def registered_location(client: KubeClient) -> ServiceLocation | None:
     """Returns where kube-apiserver looks for the server, or None if none is registered. Raises KubeError."""
-    reference = dict_at(await find(client, path_of(api_service(ServiceLocation(), b""))), "spec", "service")
+    reference = await registered_service(client)
     if not reference:
         return None
     namespace = reference["namespace"]
@@ -58,7 +65,7 @@ async def refuse_unasked_move(
         ways_to_move.append(f"pass --namespace {location.namespace}")
     if registered.external_name and not location.external_name:
         omitted.append(f"--external-name {registered.external_name}")
-        ways_to_move.append(f"first run `kubectl delete service {NAME} -n {registered.namespace}`")
+        ways_to_move.insert(0, f"first run `kubectl delete service {NAME} -n {registered.namespace}`")
     if not has_port and registered.port != location.port:
         omitted.append(f"--port {registered.port}")
         ways_to_move.append(f"pass --port {location.port}")
@@ -77,10 +84,11 @@ async def refuse_replacing_certificate(
     advice = (
         "Nothing was changed.\nTo keep the certificate, pass its CAs with --ca-file. To generate one instead, first"
     )
+    restart = "If the server runs outside the cluster, finally restart it without its own certificate."
     if (found.cert or found.key) and not is_issued_here(found):
         raise RegistrationFailed(
             f"Secret {location.namespace}/{SERVING_SECRET} has a certificate that quotaapi didn't issue. "
-            f"{advice} delete the Secret."
+            f"{advice} delete the Secret. {restart}"
         )
     # A server outside the cluster needs no Secret, so only the APIService shows whose certificate it uses.
     registered = await find(client, path_of(api_service(location, b"")))
@@ -88,5 +96,5 @@ async def refuse_replacing_certificate(
     if location.external_name and bundle and not is_own_certificate(bundle):
         raise RegistrationFailed(
             f"the APIService's caBundle has a CA that quotaapi didn't create. {advice} remove the caBundle with "
-            f"`kubectl edit apiservice {VERSION}.{GROUP}`."
+            f"`kubectl edit apiservice {VERSION}.{GROUP}`. {restart}"
         )
