@@ -49,12 +49,6 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
     `resources` maps plural names to resources, and is used to build the error message.
     """
 
-    async def authorize_create(user: UserInfo, patch: RequestInfo) -> None:
-        # As in kube-apiserver, the name is kept, so a role with `resourceNames` can create an object by applying it.
-        info = replace(patch, verb="create")
-        if not (decision := await authorizer.authorize(user, info)).allowed:
-            raise _refusal(user.name, info, decision, resources)
-
     async def handle(exchange: Exchange) -> web.StreamResponse:
         _refuse_impersonation(exchange)
         decision = ALLOWED
@@ -74,7 +68,7 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
         if not decision.allowed:
             raise _refusal(exchange.user.name, info, decision, resources)
         if info.verb == "patch" and MASTERS not in exchange.user.groups:
-            exchange.authorize_create = partial(authorize_create, exchange.user, info)
+            exchange.authorize_create = partial(_authorize_create, authorizer, resources, exchange.user, info)
         # Searching the body only saves an access review. If it misses a status, that status is dropped.
         if exchange.item and info.verb == "create" and b'"status"' in exchange.item.body:
             of_status = replace(info, verb="update", subresource="status")
@@ -83,6 +77,15 @@ def with_authorization(inner: Handler, authorizer: Authorizer, resources: Mappin
         return await inner(exchange)
 
     return handle
+
+
+async def _authorize_create(
+    authorizer: Authorizer, resources: Mapping[str, Resource], user: UserInfo, patch: RequestInfo
+) -> None:
+    # As in kube-apiserver, the name is kept, so a role with `resourceNames` can create an object by applying it.
+    info = replace(patch, verb="create")
+    if not (decision := await authorizer.authorize(user, info)).allowed:
+        raise _refusal(user.name, info, decision, resources)
 
 
 async def _decide(authorizer: Authorizer, exchange: Exchange, info: RequestInfo) -> Decision:
