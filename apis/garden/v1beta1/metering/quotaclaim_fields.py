@@ -86,7 +86,8 @@ SPEC: Final = Struct(
         ),
         "expirationTime": String(
             doc="The time after which the server deletes the claim, so that a crashed program "
-            "does not reserve quota forever. You can change it until the claim expires.",
+            "does not reserve quota forever. In a new claim, it must be in the future. "
+            "You can change it until the claim expires.",
             format=Format.DATE_TIME,
         ),
     },
