@@ -146,7 +146,9 @@ def test_apply_keeps_the_fields_of_others_in_a_worker_group(kubectl, applied) ->
     done = kubectl("apply", "-f", "-", objects=[applied])
 
     [found] = kubectl.get("shoot", "shoot")["spec"]["cloud"]["aws"]["workers"]
-    assert (done.stdout, done.stderr) == (f"{SHOOT} configured\n", "")
+    (warning,) = done.stderr.splitlines()
+    assert done.stdout == f"{SHOOT} configured\n"
+    assert mentions(warning, "removes", "two")
     assert {key: found[key] for key in (*others, "autoScalerMax", "labels")} == {
         **others,
         "autoScalerMax": 2,
