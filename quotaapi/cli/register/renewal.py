@@ -1,4 +1,4 @@
-"""Keeps a later run of `quotaapi register` from undoing an earlier one, only because a flag was omitted."""
+"""Refuses a run of `quotaapi register` that would undo an earlier one because the user has forgotten a flag."""
 
 from base64 import b64decode
 from collections.abc import Mapping
@@ -59,21 +59,25 @@ async def refuse_unasked_move(
     if registered is None:
         return
     omitted = []
-    ways_to_move = []
+    new_values = []
+    steps_to_move = []
     if not has_namespace and registered.namespace != location.namespace:
         omitted.append(f"--namespace {registered.namespace}")
-        ways_to_move.append(f"pass --namespace {location.namespace}")
+        new_values.append(f"--namespace {location.namespace}")
     if registered.external_name and not location.external_name:
         omitted.append(f"--external-name {registered.external_name}")
-        ways_to_move.insert(0, f"first run `kubectl delete service {NAME} -n {registered.namespace}`")
+        steps_to_move.append(f"first run `kubectl delete service {NAME} -n {registered.namespace}`")
     if not has_port and registered.port != location.port:
         omitted.append(f"--port {registered.port}")
-        ways_to_move.append(f"pass --port {location.port}")
+        new_values.append(f"--port {location.port}")
+    if new_values:
+        steps_to_move.append(f"pass {' '.join(new_values)}")
     if omitted:
         flags = " ".join(omitted)
+        steps = ", and then ".join(steps_to_move)
         raise RegistrationFailed(
             f"the server was registered with {flags}, so this command would move it. Nothing was changed.\n"
-            f"Repeat the command with all of its earlier flags. To move the server, {', and '.join(ways_to_move)}."
+            f"Repeat the command with all of its earlier flags. To move the server instead, {steps}."
         )
 
 
@@ -84,7 +88,7 @@ async def refuse_replacing_certificate(
     advice = (
         "Nothing was changed.\nTo keep the certificate, pass its CAs with --ca-file. To generate one instead, first"
     )
-    restart = "If the server runs outside the cluster, finally restart it without its own certificate."
+    restart = "If you started the server with your certificate's files, restart it without them afterwards."
     if (found.cert or found.key) and not is_issued_here(found):
         raise RegistrationFailed(
             f"Secret {location.namespace}/{SERVING_SECRET} has a certificate that quotaapi didn't issue. "
