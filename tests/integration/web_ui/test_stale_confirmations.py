@@ -51,13 +51,19 @@ def test_a_budget_that_was_spent_after_the_review_is_shown_before_it_evicts(site
     assert items(site, home, "quotas")[0]["spec"]["action"] == "Deny"
 
 
-def test_a_warning_that_replaces_another_is_shown(site, home) -> None:
+def page_with_an_outdated_warning(site: Installation, home: str) -> Reader:
+    """Opens the form that switches to Deny while a limit is exceeded, and then releases that usage."""
     site.cluster.add_namespace(f"{home}-team", labels={"team": home})
     site.have(team_quota(home, budget=BUDGET, action="Warn"))
     site.have(a_claim("job", {"cost": "9"}, namespace=f"{home}-team", binding=None))
     page = Reader(site.url, ADMIN, f"/quotas/{home}/quota/action")
     page.shows(WARNING, "already exceeded")
     site.api("DELETE", f"namespaces/{home}-team/quotaclaims/job").raise_for_status()
+    return page
+
+
+def test_a_warning_that_replaces_another_is_shown(site, home) -> None:
+    page = page_with_an_outdated_warning(site, home)
     spend(site, home, "150")
 
     page.press("Switch to Deny")
@@ -67,12 +73,7 @@ def test_a_warning_that_replaces_another_is_shown(site, home) -> None:
 
 
 def test_a_warning_that_has_gone_needs_no_second_review(site, home) -> None:
-    site.cluster.add_namespace(f"{home}-team", labels={"team": home})
-    site.have(team_quota(home, budget=BUDGET, action="Warn"))
-    site.have(a_claim("job", {"cost": "9"}, namespace=f"{home}-team", binding=None))
-    page = Reader(site.url, ADMIN, f"/quotas/{home}/quota/action")
-    page.shows(WARNING, "already exceeded")
-    site.api("DELETE", f"namespaces/{home}-team/quotaclaims/job").raise_for_status()
+    page = page_with_an_outdated_warning(site, home)
 
     page.press("Switch to Deny")
 
