@@ -72,7 +72,7 @@ def test_a_stored_version_stays_while_the_cluster_serves_it(cluster: RealCluster
         cluster.apply(definition)
 
         def is_ready() -> bool:
-            listed = cluster.kubectl("get", "--raw=/apis").stdout
+            listed = cluster.kubectl("get", "--raw=/apis/example.com", check=False).stdout
             resources = cluster.kubectl("get", f"--raw=/apis/example.com/{'v1beta1' if beta else 'v1'}", check=False)
             return (b"example.com/v1beta1" in listed) == beta and b"gizmos" in resources.stdout
 
