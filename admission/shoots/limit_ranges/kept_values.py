@@ -45,8 +45,8 @@ def omitted_values(shoot: Object, defaulted: Object, old: Object) -> Iterator[tu
     stored = {worker["name"]: worker for _, worker in workers_of(old)}
     for (path, worker), (_, completed) in zip(workers_of(shoot), workers_of(defaulted), strict=True):
         if before := stored.get(text_at(worker, "name")):
-            is_changed = any(value not in (None, before.get(field)) for field, value in worker.items())
-            omitted = (field for field in required if (worker if is_changed else completed).get(field) is None)
+            checked = worker if _gains(before, worker) else completed
+            omitted = (field for field in required if checked.get(field) is None)
             yield from ((f"{path}.{field}", f"{before['name']}.{field}={before[field]}") for field in omitted)
 
 
@@ -65,6 +65,12 @@ def removed_parts(shoot: Object, old: Object) -> Iterator[str]:
         for field, value in before.items():
             if field not in required and _loses(value, worker.get(field)):
                 yield f"{name}.{field}" if worker.get(field) is None else f"a part of {name}.{field}"
+
+
+def _gains(old: object, new: object) -> bool:
+    if type(new) is dict:
+        return any(_gains(at(old, key), value) for key, value in new.items())
+    return new not in (None, old)
 
 
 def _loses(old: object, new: object) -> bool:
