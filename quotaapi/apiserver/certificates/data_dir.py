@@ -112,9 +112,9 @@ def check_pair(data_dir: Path, stem: str) -> None:
 
 
 def is_own_certificate(pem: bytes) -> bool:
-    """Returns whether one of quotaapi's CAs has issued a certificate."""
+    """Returns whether quotaapi's CAs have issued every certificate in a PEM file."""
     try:
-        return is_issued_here(x509.load_pem_x509_certificate(pem))
+        return all(map(is_issued_here, x509.load_pem_x509_certificates(pem)))
     except ValueError:
         return False
 
