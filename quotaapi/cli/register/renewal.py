@@ -77,7 +77,8 @@ async def refuse_unasked_move(
         steps = ", and then ".join(steps_to_move)
         raise RegistrationFailed(
             f"the server was registered with {flags}, so this command would move it. Nothing was changed.\n"
-            f"Repeat the command with all of its earlier flags. To move the server instead, {steps}."
+            "Repeat the command with all of its earlier flags, including any --data-dir. "
+            f"To move the server instead, {steps}."
         )
 
 

@@ -27,7 +27,7 @@ def announce(config: Config, port: int) -> None:
         if not config.store_id_namespace:
             _log.warning(
                 "this server would serve an empty store, and Kubernetes would then delete the objects that Shoots "
-                "own: set --store-id-namespace, or use the kubeconfig that `quotaapi register --data-dir` writes"
+                "own: set --store-id-namespace, or run `quotaapi register --data-dir` and use the new kubeconfig"
             )
         text += ", behind kube-apiserver"
     else:
