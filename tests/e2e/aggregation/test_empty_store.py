@@ -73,7 +73,7 @@ def wait_for_collector(cluster: RealCluster, missing_owner: Object) -> None:
         cluster.wait(lambda: not any(secret.endswith("orphan") for secret in secrets(cluster)))
 
 
-def test_what_a_shoot_owns_survives_a_restart_without_the_etcd_flag(cluster, etcd_url, tmp_path, capfd) -> None:
+def test_what_a_shoot_owns_survives_a_restart_without_the_etcd_flag(cluster, etcd_url, tmp_path) -> None:
     site = Site(cluster, tmp_path / "data")
     quotaapi(cluster, *site.register)
     with site.serving(f"--etcd-servers={etcd_url}"):
@@ -85,7 +85,8 @@ def test_what_a_shoot_owns_survives_a_restart_without_the_etcd_flag(cluster, etc
         cluster.restart_controllers()
         wait_for_collector(cluster, a_shoot("missing"))
 
-    with site.serving():
+    log = tmp_path / "server.log"
+    with log.open("wb") as output, site.serving(log=output):
         cluster.wait(lambda: any(reason in read_shoot(cluster)[1] for reason in ("WrongStore", "NotFound")))
         # A second, missing owner makes the collector look up the Shoot now, rather than after its watch's backoff.
         missing = a_core("ConfigMap", "missing")
@@ -100,7 +101,7 @@ def test_what_a_shoot_owns_survives_a_restart_without_the_etcd_flag(cluster, etc
         assert not mentions(report.stdout, "Start the server")
         # The server only logs this advice when it next reads the ConfigMap, which can take three seconds.
         advice = ("--etcd-servers", "kubectl -n quotaapi delete configmap quotaapi-store")
-        cluster.wait(lambda: mentions(capfd.readouterr().err, *advice))
+        cluster.wait(lambda: mentions(log.read_text(), *advice))
 
     copy = shutil.copy(site.files.kubeconfig, tmp_path / "renamed.yaml")
     certificate = (f"--tls-cert-file={site.files.cert}", f"--tls-private-key-file={site.files.key}")

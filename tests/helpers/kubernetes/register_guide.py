@@ -6,6 +6,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import IO
 from uuid import uuid4
 
 from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
@@ -30,9 +31,10 @@ class Site:
         self.register, self._serve = ([local.get(word, word) for word in line.split()[1:]] for line in lines)
 
     @contextmanager
-    def serving(self, *flags: str) -> Iterator[None]:
+    def serving(self, *flags: str, log: IO[bytes] | None = None) -> Iterator[None]:
         """Runs the server meanwhile, with these further flags. It doesn't wait until the server is ready."""
-        with subprocess.Popen([sys.executable, "-m", "quotaapi", *self._serve, *flags], cwd=ROOT) as server:
+        command = [sys.executable, "-m", "quotaapi", *self._serve, *flags]
+        with subprocess.Popen(command, cwd=ROOT, stderr=log) as server:
             try:
                 yield
             finally:
