@@ -255,7 +255,7 @@ def test_all_objects_are_in_the_namespace_of_the_release() -> None:
         {"action": "Warn"},
         {"failurePolicy": "Ignore"},
         {"prices": {"pods": [PRICE]}},
-        {"confirmPrices": "requests.cpu=0.04"},
+        {"confirmPrices": "requests.cpu=0.001:0.04"},
     ],
 )
 def test_a_tool_that_ignores_hooks_notices_a_change_to_the_meters(change: Object) -> None:

@@ -46,7 +46,11 @@ def expiring_in(days: int) -> ServiceCertificate:
 
 def is_warned(site: Site) -> bool:
     """Runs `doctor`, and reports whether it has a warning about the API."""
-    return ["warning", "API:"] in (line.split()[:2] for line in site.doctor().stdout.splitlines())
+    report = site.doctor()
+    findings = [line.replace(":", "").split()[:2] for line in report.stdout.splitlines()]
+    levels = [finding[0] for finding in findings if finding[1:] == ["API"]]
+    assert levels, report.stdout + report.stderr
+    return "warning" in levels
 
 
 def test_the_warning_lasts_until_the_server_is_registered_again(site: Site) -> None:

@@ -195,6 +195,22 @@ def test_a_manifest_that_relies_on_defaults_can_resize_add_and_remove_groups(pro
     assert workers(project.shoot()) == [stored | larger]
 
 
+@pytest.mark.parametrize(
+    ("tool", "is_refused"),
+    [("apply", False), ("server-side", False), ("helm", False), ("replace", True), ("helm-client-side", True)],
+)
+def test_without_the_range_only_tools_that_keep_fields_can_remove_a_group(own_project, tool, is_refused) -> None:
+    project = own_project
+    stored = set_range(project, 2)
+    project.deploy("apply" if tool == "replace" else tool, project.manifest(BARE, {"name": "db"}))
+    project.cluster.kubectl("delete", "shootlimitrange", "range", "-n", project.name)
+
+    told = project.deploy(tool, project.manifest(BARE), status=int(is_refused))
+
+    assert mentions(told, "worker.machineType=small") is is_refused, told
+    assert workers(project.shoot()) == ([stored, stored | {"name": "db"}] if is_refused else [stored])
+
+
 @pytest.mark.parametrize("tool", ["helm", "helm-client-side"])
 def test_helm_adopts_a_shoot_again_after_its_release_was_lost(project: Project, tool: str) -> None:
     stored = set_range(project, 2)

@@ -167,6 +167,21 @@ def test_a_binding_that_the_review_did_not_show_gets_no_lifetime(site, home) -> 
     assert all(binding.get("quotas") for binding in items(site, home, "crosssecretbindings"))
 
 
+def test_a_binding_that_replaced_the_reviewed_one_is_shown_before_it_is_bound(site, home) -> None:
+    site.have(a_quota(name="share", namespace=home, scope="project"), a_binding(namespace=home, quota_namespace=home))
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/share/bind")
+    page.fill({"Bind to namespace": home, "Account": "account"})
+    page.press("Bind")
+    site.api("DELETE", f"namespaces/{home}/crosssecretbindings/binding").raise_for_status()
+    wait_until(lambda: not items(site, home, "crosssecretbindings"))
+    site.have(a_binding(name="later", namespace=home, quota_namespace=home))
+
+    page.press("Bind anyway")
+
+    assert not items(site, home, "crosssecretbindings")[0].get("quotas")
+    page.shows(EFFECT, f"{home}/later")
+
+
 def test_the_warnings_about_a_new_binding_are_shown_before_it_is_created(site, home) -> None:
     other = a_binding(namespace=f"{home}-other", quotas=["total"], quota_namespace=home)
     site.have(a_quota(name="total", namespace=home), other)
