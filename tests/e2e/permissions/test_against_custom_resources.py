@@ -66,6 +66,10 @@ class Request:
     query: str = ""
     prefix: str = ""
 
+    @property
+    def is_watch(self) -> bool:
+        return self.method == "GET" and (bool(self.prefix) or "watch=true" in self.query)
+
 
 SELECTS_MINE = "fieldSelector=metadata.name=mine"
 REQUESTS = (
@@ -157,11 +161,13 @@ class Objects:
 
 async def shown_by(response: aiohttp.ClientResponse, request: Request, objects: Objects) -> list[Object]:
     """Returns the objects in a successful response. A watch is read until its initial events have all arrived."""
-    if request.method == "GET" and (request.prefix or "watch=true" in request.query):
+    if request.is_watch:
         mark = await objects.mark()
         shown: list[Object] = []
         async for line in response.content:
-            shown.append(decode_json(line).value["object"])
+            event = decode_json(line).value
+            assert event["type"] != "ERROR", (request, event)
+            shown.append(event["object"])
             if shown[-1]["metadata"].get("annotations", {}).get("mark") == mark:
                 break
         return shown
@@ -175,6 +181,10 @@ async def shown_by(response: aiohttp.ClientResponse, request: Request, objects: 
 async def effects_of(request: Request, session: aiohttp.ClientSession, objects: Objects) -> Effects:
     method = request.method
     url = f"{objects.path(request.target, request.prefix)}?labelSelector={LABEL}&{request.query}"
+    if request.is_watch:
+        # Otherwise, kube-apiserver first waits for its cache to reach etcd's revision. With an old etcd, that times
+        # out if another kind was written last.
+        url += "&resourceVersion=0"
     headers = MERGE_PATCH if method == "PATCH" else {}
     body = objects.changed(request) if method in ("POST", "PUT", "PATCH", "APPLY") else None
     if method == "APPLY":
