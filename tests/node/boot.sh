@@ -56,7 +56,10 @@ start_control_plane() {
     start kube-controller-manager --kubeconfig=/var/lib/controller-manager.conf --leader-elect=false --secure-port=0 \
         --use-service-account-credentials --service-account-private-key-file=sa.key --root-ca-file=ca.crt \
         --flex-volume-plugin-dir=/var/lib/kubelet/volume-plugins
-    start kube-scheduler --kubeconfig=/var/lib/scheduler.conf --leader-elect=false --secure-port=0
+    # The scheduler can miss that a pod's volume has been bound (kubernetes/kubernetes#93552). By default it only tries
+    # again after five minutes, when Helm has already given up.
+    start kube-scheduler --kubeconfig=/var/lib/scheduler.conf --leader-elect=false --secure-port=0 \
+        --pod-max-in-unschedulable-pods-duration=10s
     start coredns -conf /var/lib/config/Corefile
 }
 
