@@ -13,8 +13,7 @@ from uuid import uuid4
 import pytest
 
 from tests.helpers.clients.api import Object
-from tests.helpers.documented import example
-from tests.node.installation import Team
+from tests.node.installation import Team, ensure_installed
 from tests.node.node import BUSYBOX, Node, until
 from tests.node.outages import now
 
@@ -137,13 +136,12 @@ def is_refused(team: Team, name: str) -> bool:
 @pytest.fixture(scope="module")
 def outcomes(bare_node: Node) -> Iterator[dict[str, Outcome]]:
     node = bare_node
+    ensure_installed(node)
     team = Team(node, f"team-{uuid4().hex[:8]}")
     folder = f"/var/lib/{team.name}"
-    apply = example("docs/reference/security.md", "deletion-policy")
     team.create()
     node.kubectl("create", team.namespace, "rolebinding", "edit", "--clusterrole=edit", "--user=tenant")
     node.run("mkdir", "--mode=777", folder)
-    node.shell(apply)
     try:
         with silent_registry(node):
             start_pods(team, folder)
@@ -156,7 +154,6 @@ def outcomes(bare_node: Node) -> Iterator[dict[str, Outcome]]:
         yield {name: Outcome(name in refused, last_signs[name] - deleted) for name in PODS}
     finally:
         node.run("touch", f"{folder}/stop")
-        node.shell(apply.replace("apply", "delete"))
         node.kubectl("delete", "namespace", team.name, "--wait=false")
 
 

@@ -1,4 +1,4 @@
-"""Tenants with the role `edit` try to use GPUs for free on a real kubelet, under the deletion policy.
+"""Tenants with the role `edit` try to use GPUs for free on a real kubelet, under the chart's default deletion policy.
 
 A kubelet starts a pod that asks for an extended resource which the node doesn't have, so no GPU is needed.
 """
@@ -13,7 +13,6 @@ import pytest
 from admission.meter_pricing.limited_metrics import MAX_ADDED_NAMES
 from apis.meta.encoding import codec
 from tests.helpers.clients.api import Object
-from tests.helpers.documented import example
 from tests.node.installation import Team, pod_spec
 from tests.node.node import TIMEOUT, Node, until
 
@@ -25,15 +24,12 @@ UNTIL_STOPPED = "trap '' TERM; until [ -e /state/stop ]; do : > /state/$HOSTNAME
 
 
 @pytest.fixture(autouse=True)
-def _tenant_under_policy(node: Node, team: Team) -> Iterator[None]:
-    apply = example("docs/reference/security.md", "deletion-policy")
-    node.shell(apply)
+def _tenant(node: Node, team: Team) -> Iterator[None]:
     node.kubectl("create", team.namespace, "rolebinding", "edit", "--clusterrole=edit", "--user=tenant")
     node.run("mkdir", "--mode=777", state_folder(team))
     team.limit({GPU: "24"})
     yield
     node.run("touch", f"{state_folder(team)}/stop")
-    node.shell(apply.replace("apply", "delete"))
 
 
 def state_folder(team: Team) -> str:

@@ -17,7 +17,7 @@ from tests.node.node import BUSYBOX, Node, until
 pytestmark = [pytest.mark.node, pytest.mark.exhaustive, pytest.mark.timeout(1800)]
 
 VALUES = """
-meter: {evict: true, deletionPolicy: true}
+meter: {evict: true}
 monitoring: {enabled: true, prometheusOperator: false}
 """
 

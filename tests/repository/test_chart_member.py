@@ -9,7 +9,7 @@ from tests.helpers.server.chart import Object, helm, rendered
 HUB = {"url": "https://hub.example.com:7443/prefix", "kubeconfig": "first"}
 MEMBER: Object = {
     "hub": HUB,
-    "meter": {"cluster": "east", "evict": True, "kueue": True, "deletionPolicy": True},
+    "meter": {"cluster": "east", "evict": True, "kueue": True},
     "monitoring": {"enabled": True},
 }
 

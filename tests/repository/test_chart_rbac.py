@@ -7,7 +7,7 @@ import pytest
 from tests.helpers.server.chart import EVERYTHING, Object, Objects, hooks_of, rendered
 from tests.helpers.server.process import ROOT
 
-VALUES = {**EVERYTHING, "meter": {"deletionPolicy": True, "evict": True, "kueue": True}}
+VALUES = {**EVERYTHING, "meter": {"evict": True, "kueue": True}}
 READS = {"get", "list", "watch"}
 SENSITIVE = {"apiservices", "secrets", "validatingwebhookconfigurations", "mutatingwebhookconfigurations"}
 

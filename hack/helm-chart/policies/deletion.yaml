@@ -3,7 +3,7 @@
 #
 # Anyone who may make the same request in all namespaces is exempt, which covers administrators, kubelets and Kubernetes'
 # controllers. There is one policy for each resource, so that kube-apiserver can check the types in its expressions.
-# If your Meters select namespaces by other labels, change the selector of each binding.
+# If your Meters select namespaces by other labels, change `matchLabels` in each binding. kube-system is never metered.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -99,6 +99,9 @@ spec:
     namespaceSelector:
       matchLabels:
         quota.garden.sapcloud.io/metered: "true"
+      matchExpressions:
+      - {key: quota.garden.sapcloud.io/deletion-policy, operator: NotIn, values: [exempt]}
+      - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -133,6 +136,9 @@ spec:
     namespaceSelector:
       matchLabels:
         quota.garden.sapcloud.io/metered: "true"
+      matchExpressions:
+      - {key: quota.garden.sapcloud.io/deletion-policy, operator: NotIn, values: [exempt]}
+      - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -167,6 +173,9 @@ spec:
     namespaceSelector:
       matchLabels:
         quota.garden.sapcloud.io/metered: "true"
+      matchExpressions:
+      - {key: quota.garden.sapcloud.io/deletion-policy, operator: NotIn, values: [exempt]}
+      - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -215,3 +224,6 @@ spec:
     namespaceSelector:
       matchLabels:
         quota.garden.sapcloud.io/metered: "true"
+      matchExpressions:
+      - {key: quota.garden.sapcloud.io/deletion-policy, operator: NotIn, values: [exempt]}
+      - {key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system]}

@@ -19,7 +19,8 @@ spec:
     expression: "['quota.garden.sapcloud.io/metered', 'team', 'department', 'cost-center']"
   # Tenants can't set these at all.
   - name: reserved
-    expression: "['quota.garden.sapcloud.io/failure-policy', 'quota.garden.sapcloud.io/charge-to']"
+    expression: >-
+      ['quota.garden.sapcloud.io/failure-policy', 'quota.garden.sapcloud.io/deletion-policy', 'quota.garden.sapcloud.io/charge-to']
   - name: changed
     expression: >-
       request.operation == 'CREATE'

@@ -17,6 +17,7 @@ POLICY = ROOT / example("docs/reference/security.md", "namespace-labels").split(
 BILLING_LABELS = yaml.safe_load((CHART / "values.yaml").read_text())["billingLabels"]
 METERED = "quota.garden.sapcloud.io/metered"
 FAILURE_POLICY = "quota.garden.sapcloud.io/failure-policy"
+DELETION_POLICY = "quota.garden.sapcloud.io/deletion-policy"
 CHARGE_TO = "quota.garden.sapcloud.io/charge-to"
 NAME = "self-service"
 """The name of the tenant, and of their namespace and roles."""
@@ -63,6 +64,7 @@ def tenant(environment) -> Iterator[None]:
         {METERED: None, "team": None},
         {METERED: "false"},
         {FAILURE_POLICY: "Ignore"},
+        {DELETION_POLICY: "exempt"},
         {CHARGE_TO: "other"},
         *({key: "other"} for key in BILLING_LABELS),
     ],
@@ -92,6 +94,7 @@ def test_other_labels_stay_open(cluster: RealCluster) -> None:
         ({}, False),
         ({METERED: "true", "team": "other"}, False),
         ({FAILURE_POLICY: "Ignore"}, True),
+        ({DELETION_POLICY: "exempt"}, True),
         ({CHARGE_TO: "a"}, True),
     ],
 )

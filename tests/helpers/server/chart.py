@@ -21,7 +21,7 @@ TRIAL = {"etcd": {"members": 1}}
 EVERYTHING: Object = {
     "etcd": {"members": 3},
     "backup": {"claim": "snapshots"},
-    "meter": {"enabled": True, "deletionPolicy": True},
+    "meter": {"enabled": True},
     "monitoring": {"enabled": True},
     "ui": {"enabled": True, "url": "https://quota.example.com:8443", "ingress": {"className": "a"}},
 }
