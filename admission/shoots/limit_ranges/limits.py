@@ -112,7 +112,10 @@ def _subjects(usage: ShootUsage, old: ShootUsage | None, old_workers: Sequence[i
 
 
 def _gains_machines(group: ResourceUsage, old: ResourceUsage | None) -> bool:
-    return old is None or group.limits.get("machines", 0) > old.limits.get("machines", 0)
+    if old is None:
+        return True
+    pairs = ((group.limits, old.limits), (group.requests, old.requests))
+    return any(new.get("machines", 0) > before.get("machines", 0) for new, before in pairs)
 
 
 def _violations(limit: LimitRangeItem, usage: ResourceUsage, old: ResourceUsage | None) -> Iterator[str]:
@@ -129,12 +132,13 @@ def _violations(limit: LimitRangeItem, usage: ResourceUsage, old: ResourceUsage 
             asked = shown_amount(metric, request)
             yield f"minimum {metric} usage per {limit.type} is {bounded}, but request is {asked}"
     for metric, amount in limit.amounts["max"].items():
-        used = usage.limits.get(metric)
-        was = before.limits.get(metric)
-        if used is not None and used > amount and (was is None or used > was):
-            bounded = shown_amount(metric, amount)
-            asked = shown_amount(metric, used)
-            yield f"maximum {metric} usage per {limit.type} is {bounded}, but limit is {asked}"
+        for word, new, stored in (("limit", usage.limits, before.limits), ("request", usage.requests, before.requests)):
+            used = new.get(metric)
+            if used is not None and used > max(amount, stored.get(metric, 0)):
+                bounded = shown_amount(metric, amount)
+                asked = shown_amount(metric, used)
+                yield f"maximum {metric} usage per {limit.type} is {bounded}, but {word} is {asked}"
+                break
     for metric, amount in limit.amounts["maxLimitRequestRatio"].items():
         request = usage.requests.get(metric)
         used = usage.limits.get(metric)

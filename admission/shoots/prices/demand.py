@@ -10,8 +10,9 @@ need a price list, so machines and volumes are compared instead. `tests/property
 is enough.
 """
 
+from collections import Counter
 from collections.abc import Collection, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 from admission.shoots.prices.metric_evaluators import Demand, WorkerPool, per_shoot_usage
 from admission.shoots.prices.price_lists import nanos
@@ -19,6 +20,8 @@ from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, PROVIDERS
 from apis.meta.field_errors import MAX_ERRORS, FieldError, not_supported
 from apis.meta.types.units import Nanos
 from apis.meta.values import Object
+
+_Key = TypeVar("_Key")
 
 TypeName = tuple[str, str]
 """Identifies a machine type or a volume type, for example `("machineType", "m4.large")`."""
@@ -77,17 +80,16 @@ def same_demand(new: Object, old: Object) -> bool:
 def is_reduction(new: Object, old: Object) -> bool:
     """Returns whether an update from `old` to `new` only shrinks a shoot or leaves its size unchanged.
 
-    Three things must not increase: the number of machines of each machine type, the storage of each volume
-    type, and the metrics that count once per shoot, such as load balancers. The charge then can't increase either,
-    whatever the prices are. An update that adds a new type is never a reduction.
+    Three things must not increase: the number of machines of each machine type, the storage of each pair of
+    a machine type and a volume type (either may decide its class), and the metrics that count once per shoot, such as
+    load balancers. The charge then can't increase either, whatever the prices are. An update that adds a new type is
+    never a reduction.
     """
     a = demand_of(new)
     b = demand_of(old)
     if a.provider != b.provider or not _within(per_shoot_usage(a), per_shoot_usage(b)):
         return False
-    machines, storage = _totals(a)
-    old_machines, old_storage = _totals(b)
-    return _within(machines, old_machines) and _within(storage, old_storage)
+    return _within(_totals(a)[0], _totals(b)[0]) and _within(_storage_by_types(a), _storage_by_types(b))
 
 
 def forbidden_machine_types(shoot: Object, old: Object | None, allowed: Collection[str]) -> list[FieldError]:
@@ -164,5 +166,12 @@ def _totals(demand: Demand) -> tuple[dict[str, int], dict[str, int]]:
     return machines, storage
 
 
-def _within(new: Mapping[str, int], old: Mapping[str, int]) -> bool:
+def _storage_by_types(demand: Demand) -> Counter[tuple[str, str]]:
+    storage = Counter[tuple[str, str]]()
+    for pool in demand.pools:
+        storage[pool.machine_type, pool.volume_type] += pool.charged * (pool.volume_size or 0)
+    return storage
+
+
+def _within(new: Mapping[_Key, int], old: Mapping[_Key, int]) -> bool:
     return all(key in old and amount <= old[key] for key, amount in new.items())

@@ -10,7 +10,7 @@ A shoot is charged according to its profile's list. The prices at which it was a
 
 A machine type that includes a volume (on OpenStack) also has `volumeType` and `volumeSize`, and one that
 costs money has `pricePerHour`. A volume type that costs money is stored as `{"class": "standard",
-"pricePerGiHour": "110u"}`.
+"pricePerGiHour": "110u"}`. The class in a machine type's `storage` is stored as `storageClass`.
 """
 
 from collections.abc import Mapping
@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from admission.parsed_records import ParsedRecords
-from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE, VOLUME_PRICE
+from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE, VOLUME_PRICE, storage_class_of
 from apis.garden.v1beta1.gardener.workers import PROVIDERS
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import canonical_quantity, coerce, nanos_of, text_of
@@ -34,6 +34,9 @@ class MachinePrice:
 
     `listed` contains the same data as strings, and is stored with each shoot that uses the type. `per_hour`
     is the price in money, or None if the profile doesn't give one.
+
+    `volume_class` is the class of the machine's own volume. `storage_class` is set if the type has `storage`. As in
+    Gardener, that class also replaces the one of a worker group's volume type.
     """
 
     cpu: Nanos
@@ -44,6 +47,7 @@ class MachinePrice:
     volume_class: str = ""
     volume_size: Nanos = ZERO
     per_hour: Nanos | None = None
+    storage_class: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,7 +107,9 @@ def of_stored(stored: Mapping[str, Any] | None) -> PriceList:
     """Returns the price list that is stored with a shoot."""
     if not stored:
         return NOTHING_LISTED
-    machines = {name: _machine(listed) for name, listed in stored.get("machines", {}).items()}
+    machines = {
+        name: _machine(listed, listed.get("storageClass", "")) for name, listed in stored.get("machines", {}).items()
+    }
     volumes = {
         name: VolumePrice(listed) if isinstance(listed, str) else _volume(listed)
         for name, listed in stored.get("volumes", {}).items()
@@ -131,7 +137,7 @@ def _parse(profile: Object) -> ProfilePrices:
 
 def _list(provider: Mapping[str, Any] | None) -> PriceList:
     constraints = (provider or {}).get("constraints") or {}
-    machines = {item["name"]: _machine(item) for item in constraints.get("machineTypes") or ()}
+    machines = {item["name"]: _machine(item, storage_class_of(item)) for item in constraints.get("machineTypes") or ()}
     volumes = {item["name"]: _volume(item) for item in constraints.get("volumeTypes") or ()}
     classes = {price.storage_class: price for price in sorted(volumes.values(), key=_precedence)}
     return PriceList(machines, volumes, classes)
@@ -153,10 +159,12 @@ def _volume(item: Mapping[str, Any]) -> VolumePrice:
     return VolumePrice(item["class"], _usable(item), _money(item.get(VOLUME_PRICE)))
 
 
-def _machine(item: Mapping[str, Any]) -> MachinePrice:
+def _machine(item: Mapping[str, Any], storage_class: str) -> MachinePrice:
     listed = {key: canonical_quantity(str(item[key])) for key in _QUANTITIES if item.get(key) is not None}
     if volume_class := item.get("volumeType") or "":
         listed["volumeType"] = volume_class
+    if storage_class:
+        listed["storageClass"] = storage_class
     if (per_hour := _money(item.get(MACHINE_PRICE))) is not None:
         listed[MACHINE_PRICE] = text_of(per_hour, "DecimalSI")
     return MachinePrice(
@@ -165,9 +173,10 @@ def _machine(item: Mapping[str, Any]) -> MachinePrice:
         memory=nanos(item.get("memory")),
         listed=listed,
         usable=_usable(item),
-        volume_class=volume_class,
+        volume_class=storage_class or volume_class,
         volume_size=nanos(item.get("volumeSize")),
         per_hour=per_hour,
+        storage_class=storage_class,
     )
 
 

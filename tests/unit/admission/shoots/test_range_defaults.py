@@ -14,8 +14,8 @@ def ranges(*objects: Object) -> list[LimitRange]:
     return [parse_limit_range(obj) for obj in objects]
 
 
-def class_of(provider: str, volume_type: str) -> str | None:
-    return {("aws", "gp2"): "standard", ("aws", "io1"): "premium"}.get((provider, volume_type))
+def class_of(provider: str, worker: Object) -> str | None:
+    return {("aws", "gp2"): "standard", ("aws", "io1"): "premium"}.get((provider, str(worker.get("volumeType"))))
 
 
 def filled(worker: Object, *objects: Object, provider: str = "aws") -> Object:

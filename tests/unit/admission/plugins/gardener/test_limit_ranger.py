@@ -77,10 +77,14 @@ async def test_an_update_of_other_parts_passes_beside_a_worker_above_a_new_maxim
         shoot_with(small, large),
         shoot_with({**large, "name": "renamed"}, small),
         shoot_with(a_worker(autoScalerMax=4), small),
-        shoot_with(a_worker(autoScalerMax=5, autoScalerMin=2)),
+        shoot_with(a_worker(autoScalerMax=5, autoScalerMin=0)),
     ):
         await limited(lookups).validate(updating(new, old))
-    for new in (shoot_with(large, a_worker("second", autoScalerMax=2)), shoot_with(a_worker("x"))):
+    for new in (
+        shoot_with(large, a_worker("second", autoScalerMax=2)),
+        shoot_with(a_worker("x")),
+        shoot_with(a_worker(autoScalerMax=5, autoScalerMin=2)),
+    ):
         with raises_status(403, "machines", "Worker", 1, 2, "garden-dev/a"):
             await limited(lookups).validate(updating(new, old))
 

@@ -95,12 +95,12 @@ def test_the_spec_is_stored_as_it_was_written() -> None:
     assert settle(a_shoot())["spec"] == a_shoot()["spec"]
 
 
-@pytest.mark.parametrize("surge", [0, 5, "25%", "100%"])
+@pytest.mark.parametrize("surge", [0, 5, "25%", "100%", "200%"])
 def test_a_surge_is_a_number_or_a_percentage(surge: object) -> None:
     assert faults(with_worker(maxSurge=surge)) == []
 
 
-@pytest.mark.parametrize("surge", [-1, "101%", "x", True, 1.5])
+@pytest.mark.parametrize("surge", [-1, "-1%", "x", True, 1.5])
 def test_another_surge_is_refused(surge: object) -> None:
     assert len(faults(with_worker(maxSurge=surge))) == 1
 
