@@ -123,6 +123,9 @@ def test_a_request_without_a_quota_goes_to_the_one_that_is_in_the_way() -> None:
     with pytest.raises(ConsoleError, match="-n NAMESPACE"):
         chosen("cpu", among=())
 
+    team["spec"]["action"] = "Warn"
+    assert (chosen("cpu"), chosen("cpu", among=(team,))) == ("department", "team")
+
 
 def test_a_user_who_asks_for_a_limit_learns_of_the_budget(capsys) -> None:
     share: Any = applied("share")
