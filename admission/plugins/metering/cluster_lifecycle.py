@@ -5,9 +5,10 @@ from admission.cluster_lookups import Rights
 from admission.plugins.lookups import MeteredClusters
 from apis.garden.v1beta1.metering.allowed_namespaces import dropped_restriction
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, entries_of
+from apis.meta.abridging import some_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import list_at, text_at
 
 
 class ClusterLifecycle:
@@ -28,6 +29,7 @@ class ClusterLifecycle:
     async def validate(self, attributes: Attributes) -> None:
         if attributes.obj is None:
             self._warn_of_retirement(attributes)
+            await self._warn_of_prices(attributes)
             return
         if error := dropped_restriction(attributes.obj, attributes.old):
             raise attributes.invalid(error)
@@ -39,6 +41,19 @@ class ClusterLifecycle:
             raise attributes.forbidden(
                 f"User {go_quote(attributes.user.name)} cannot change status.clusterUID: handing the name over to "
                 f"another cluster requires the update verb on {plural}, so ask an administrator"
+            )
+
+    async def _warn_of_prices(self, attributes: Attributes) -> None:
+        priced = {
+            f"{price['metric']} in the Meter {name}"
+            for name, meter in (await self._clusters.metering()).meters.items()
+            for price in list_at(meter.spec, "prices")
+            if price.get("cluster") == attributes.name
+        }
+        if priced:
+            attributes.warnings.append(
+                f"these prices name the cluster {attributes.name}: {some_of(sorted(priced), 5)}. "
+                "If the cluster comes back under another name, change them, or it pays the general prices"
             )
 
     def _warn_of_retirement(self, attributes: Attributes) -> None:

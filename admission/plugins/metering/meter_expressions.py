@@ -45,13 +45,14 @@ class MeterExpressions:
         attributes.warnings.extend(unused_prices(attributes.obj))
         metering = await self._clusters.metering()
         meters = metering.meters
-        attributes.warnings.extend(_unknown_clusters(attributes.obj, metering.clusters))
+        attributes.warnings.extend(unknown_clusters(attributes.obj, metering.clusters))
         attributes.warnings.extend(counted_twice(attributes.obj, [state.metrics for state in meters.values()]))
         if attributes.name == RESOURCE_CLAIMS:
             attributes.warnings.extend(free_gpus(attributes.obj["spec"], meters[PODS].spec if PODS in meters else {}))
 
 
-def _unknown_clusters(meter: Object, clusters: Container[str]) -> Iterator[str]:
+def unknown_clusters(meter: Object, clusters: Container[str]) -> Iterator[str]:
+    """Yields a warning for each price of a valid Meter that names a cluster which isn't among `clusters`."""
     for index, price in enumerate(list_at(meter, "spec", "prices")):
         if (name := price.get("cluster")) and name not in clusters:
             yield (
