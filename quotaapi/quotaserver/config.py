@@ -29,6 +29,7 @@ OPTIONAL_PLUGINS: Final = (
 
 REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
     "BindingRights": "without it, anyone who can write a binding could lift its quotas",
+    "BudgetPeriod": "without it, a grant for a month could come to apply on every day",
     "ChildQuotas": "without it, department admins could create any number of child quotas",
     "ClaimOwners": "without it, a meter would keep recreating the claims that the server releases",
     "ClaimRights": "without it, users could release the quota of objects that still exist in a cluster",
@@ -36,6 +37,7 @@ REQUIRED_PLUGINS: Final[Mapping[str, str]] = {
     "EvictionRights": "without it, anyone who can edit a quota could have pods evicted",
     "ExpirationAnnotation": "without it, clusters would live longer than their quotas allow",
     "ExpiredClaims": "without it, a program could go ahead with a claim that the server releases at once",
+    "IneffectiveSettings": "without it, a limit or a price could be stored that has no effect",
     "MeterExpressions": "without it, a Meter with an invalid expression would block every object that it meters",
     "NamespaceSelectors": "without it, any quota owner could block any namespace",
     "QuotaAdmission": "it stores every object together with its usage",

@@ -184,3 +184,10 @@ async def test_every_revision_is_exact_while_labels_and_selectors_change_and_the
             await until(follows_the_labels)
     assert chaos.statuses.keys() == {200, 201, 403, 404, 409}, chaos.statuses
     assert_exact(own_etcd_url)
+
+
+async def test_a_namespace_without_usage_can_request_more_of_its_shared_quota(api: Api) -> None:
+    await api.have(a_quota(scope="shared", selects={"kubernetes.io/metadata.name": "idle"}))
+
+    assert (await api.create(a_request(namespace="idle", metrics={"cpu": "1"}))).status == 201
+    assert (await api.create(a_request(namespace="other", metrics={"cpu": "1"}))).status == 422

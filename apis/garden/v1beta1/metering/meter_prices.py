@@ -40,7 +40,8 @@ _PRICE = Struct(
         ),
         "per": QuantityText(
             doc="The amount of the metric that costs `perHour`, such as `1Gi`. It is required for sizes, "
-            "such as memory and storage. For other metrics, the default is 1.",
+            "such as memory and storage. For other metrics, the default is 1. "
+            "A size is refused for CPUs, GPUs and numbers of objects.",
             keeps_numbers=True,
         ),
         "cluster": object_name(
@@ -79,6 +80,11 @@ def rate_of_price(price: Object) -> Fraction:
     `price` must be a valid entry of `spec.prices`.
     """
     return Fraction(nanos_in(price, "perHour") or 0, nanos_in(price, "per") or NANOS)
+
+
+def is_per_size(price: Object) -> bool:
+    """Reports whether the `per` of a valid price looks like a number of bytes, such as `1Ki` or `1G`."""
+    return (coerce(price.get("per")) or "").endswith("i") or (nanos_in(price, "per") or 0) >= _MEGABYTE
 
 
 def _price_text(price: Object) -> str:

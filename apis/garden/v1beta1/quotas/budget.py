@@ -70,7 +70,7 @@ BUDGET: Final = Struct(
             doc="When the budget renews: at the start of each calendar `Day`, `Week` (on Monday), "
             "`Month`, `Quarter` or "
             "`Year`, in UTC. With `Once`, it never renews. If you change the period, the budget counts everything "
-            "that has been spent in the new period so far.",
+            "that has been spent in the new period so far. You can't change it while a grant raises the budget.",
             enum=tuple(period.value for period in Period),
             default=Period.MONTH.value,
         ),
@@ -81,7 +81,8 @@ BUDGET: Final = Struct(
             f"`gracePeriod`. To create or update a quota with `Evict`, you need the `{EVICT}` "
             "verb on it, and each metric of the budget needs a limit. `Expire` schedules the "
             "Shoots that use the metric for deletion a day later (`--lifetime-grace`), unless the "
-            "budget renews, is raised or stops applying to them by then. Volumes and other objects are never removed.",
+            "budget renews, is raised or stops applying to them by then. So its period must be longer than that. "
+            "Volumes and other objects are never removed.",
             enum=tuple(action.value for action in WhenSpent),
             default=WhenSpent.DENY.value,
         ),
