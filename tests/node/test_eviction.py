@@ -137,7 +137,7 @@ def story(bare_node: Node) -> Iterator[Story]:
         workload(team, "Job", "training"),
         workload(team, "StatefulSet", "db"),
         bare_pod(team, "stubborn", 86400, command=["sh", "-c", "trap '' TERM; sleep 86400"]),
-        bare_pod(team, "memory-only", resources={"requests": {"memory": "16Mi"}}),
+        bare_pod(team, "memory-only", resources={"requests": {"cpu": "0", "memory": "16Mi"}}),
         disruption_budget(team, "web", "web"),
         # kube-apiserver answers differently if a pod has more than one.
         disruption_budget(team, "db-1", "db"),

@@ -36,7 +36,7 @@ from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
-from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, Shortage
+from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, Shortage, TooFastForBudget
 from apis.garden.v1beta1.reports.refusal import MAX_WORKLOAD_ROWS
 from apis.meta.encoding import codec
 from apis.meta.storage.record import Record
@@ -242,7 +242,7 @@ class Excess:
         amounts: dict[str, Nanos] = {}
         for shortage in (*self.refused, *self.tolerated):
             is_named = (self._lineage(shortage), shortage.name) in named
-            if is_named and not isinstance(shortage, ExhaustedBudget) and shortage.requested:
+            if is_named and isinstance(shortage, ExceededLimit | TooFastForBudget) and shortage.requested:
                 amounts[shortage.name] = max(shortage.requested, amounts.get(shortage.name, ZERO))
         return Tally(1, now, amounts)
 

@@ -7,6 +7,7 @@ from admission.quota.model.spending import SECOND, Spending, moment_of
 from admission.quota.model.usage import QuotaLimit, Usage
 from admission.quota.model.views import QuotaBudget
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT
+from apis.garden.v1beta1.common.omitted_resources import Omitted
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import (
     NO_NEXT_STEPS,
@@ -14,6 +15,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import (
     ExceededLimit,
     ExhaustedBudget,
     NextSteps,
+    OmittedResource,
     Shortage,
     TooFastForBudget,
     refusal_message,
@@ -40,6 +42,15 @@ def exceeded(
         for limit in limits
         if (grown := asked.get(limit.metric, ZERO)) > 0
         and (before := used.get(limit.metric, ZERO)) + grown > limit.nanos
+    ]
+
+
+def unspecified(quota: QuotaRef, limits: Sequence[QuotaLimit[Nanos]], omitted: Omitted) -> list[OmittedResource]:
+    """Returns the limits whose metrics a new pod omits. They refuse it, however much quota remains."""
+    return [
+        OmittedResource(quota, limit.shown, limit.format, tuple(omitted[limit.metric]))
+        for limit in limits
+        if limit.metric in omitted
     ]
 
 

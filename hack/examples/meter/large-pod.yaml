@@ -7,4 +7,4 @@ spec:
   - name: main
     image: nginx
     resources:
-      requests: {cpu: "16"}
+      requests: {cpu: "16", memory: 1Gi}

@@ -61,6 +61,7 @@ from typing import Final
 
 from admission.meter_pricing.price_list import CostPart
 from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.common.omitted_resources import Omitted
 from apis.meta.types.units import ZERO
 from apis.meta.values import valueclass
 
@@ -109,7 +110,8 @@ class AdmittedRequest:
     `for_service` says whether the request keeps a service running, which depends on the types of `devices` that it asks
     for (see `running_services`). If a spent budget refuses a service's request, `budget_note` tells its author why.
     `is_provisional` says that the webhook will try again if the server refuses this attempt (see `release_wait`).
-    None of the four is read back from a claim.
+    `omitted` has the requests and limits that a new pod's containers don't specify (see `omitted_resources`).
+    None of the five is read back from a claim.
     """
 
     id: str
@@ -121,6 +123,7 @@ class AdmittedRequest:
     budget_note: str = field(default="", compare=False)
     devices: frozenset[str] = field(default=frozenset(), compare=False)
     is_provisional: bool = field(default=False, compare=False)
+    omitted: Omitted = field(default_factory=dict, compare=False)
 
     def created(self, uids: Container[str]) -> bool:
         """Reports whether this request creates an object with one of the `uids`."""
@@ -214,7 +217,7 @@ def admit(state: ClaimState, request: AdmittedRequest, *, within_limits: bool = 
     If `within_limits` is false, the amounts go into `observed`, where no quota can refuse them.
     """
     if not within_limits:
-        request = replace(request, increased=frozenset())
+        request = replace(request, increased=frozenset(), omitted={})
     is_known = any(recorded.id == request.id for recorded in state.requests)
     requests = state.requests if is_known else (*state.requests, request)
     if len(requests) > MAX_REQUESTS:

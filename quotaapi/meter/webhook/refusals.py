@@ -17,6 +17,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import (
     WORTH_A_RETRY,
     ExceededLimit,
     ExhaustedBudget,
+    OmittedResource,
     Shortage,
     shortages_of,
 )
@@ -137,6 +138,8 @@ def explained(
     """
     key = key_of(obj)
     shortages = shortages_of(refusal.causes)
+    if any(isinstance(shortage, OmittedResource) for shortage in shortages):  # No advice about amounts would help.
+        return forbidden(inventory, key, str(refusal), refusal.causes)
     notes = list(_notes(inventory, config, obj, request, shortages))
     why = "; ".join([str(refusal), *notes])
     others = tuple(inventories)

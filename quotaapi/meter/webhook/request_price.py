@@ -6,6 +6,7 @@ from typing import NamedTuple
 from admission.meter_pricing.quote import ONLY_WARNS, quote
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.metric_names import DEVICES_OF_CLASS
+from apis.garden.v1beta1.common.omitted_resources import omitted_resources
 from apis.garden.v1beta1.metering.meter import PODS, WARN
 from apis.meta.errors import StatusError
 from apis.meta.unstructured import at, is_terminating
@@ -58,7 +59,9 @@ async def price_request(
     shared = shared_device_metrics(inventory, key_of(new).namespace, new) if PODS in need.increased else set()
     increased = frozenset(need.increased | (shared & inventory.context.limited))
     devices = _devices(config, priced, shared, is_for_pod=bool(for_pod))
-    return rule.AdmittedRequest(secrets.token_hex(6), base, need.amounts, increased, for_pod, devices=devices)
+    omitted = omitted_resources(new.get("spec") or {}) if old is None and inventory.name == PODS else {}
+    request_id = secrets.token_hex(6)
+    return rule.AdmittedRequest(request_id, base, need.amounts, increased, for_pod, devices=devices, omitted=omitted)
 
 
 def _need_of_create(inventory: Inventory, new: Object, priced: PricedObject) -> _Need | None:

@@ -12,6 +12,7 @@ from admission.interface import ObjectWrite
 from admission.quota.charged_kind import Cost, Read
 from admission.shoots.reviewer import ShootReviewer, quota_figures
 from apis.garden.storage_keys import object_key
+from apis.garden.v1beta1.common.omitted_resources import declared_omitted
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, charged_of
 from apis.meta.storage.record import Header
 from apis.meta.values import Object
@@ -29,7 +30,7 @@ class _AmountsKind(ClaimKind):
     """
 
     def cost(self, _attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
-        return Cost(Header(charge=charged_of(claim)), {}, exempt=False)
+        return Cost(Header(charge=charged_of(claim)), {}, exempt=False, omitted=declared_omitted(claim, None))
 
 
 async def review_amounts(reviewer: ShootReviewer, review: CreateAttributes) -> Object:

@@ -170,6 +170,8 @@ async def test_used_equals_that_of_a_resource_quota(
 ) -> None:
     team = metering.team(LIMITS)
     (namespace,) = team.namespaces
+    # Many of the random containers omit a request or a limit.
+    await api.patch("Quota", namespace, team.name, {"spec": {"action": "Warn"}})
     metering.start()
     metering.enforce(*(team.meter(resource) for resource in RESOURCES))
     runtime_class = {

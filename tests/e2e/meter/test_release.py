@@ -74,7 +74,7 @@ async def test_requests_that_never_succeed_reserve_quota_once_and_release_it(
     for status in (201, 200):
         assert (await apply(a_pod("applied", here, {"cpu": "2"}))).status == status
     assert await api.used(here, team.name) == {"pods": "3", "requests.cpu": "520"}
-    assert "exceeded quota" in (await create_pod(api, a_pod("next", here))).message
+    assert "exceeded quota" in (await create_pod(api, a_pod("next", here, {"cpu": "0"}))).message
 
     if not default_reservation:  # No request is under way, so a short reservation is safe from here on.
         for meter in meters:
@@ -82,7 +82,7 @@ async def test_requests_that_never_succeed_reserve_quota_once_and_release_it(
         meters[0].arguments[-1] = "--reservation-timeout=1s"
         meters[0].start()
     await team.until_used(api, {"pods": "2", "requests.cpu": "3"}, 60 if default_reservation else 120)
-    assert (await create_pod(api, a_pod("next", here))).status == 201
+    assert (await create_pod(api, a_pod("next", here, {"cpu": "0"}))).status == 201
 
 
 @pytest.fixture

@@ -27,6 +27,7 @@ from tests.helpers.waiting import until
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 API = f"/apis/{GROUP}/v1beta1"
+NO_CPU = {"cpu": "0"}
 WIDGETS = "example.com/widgets"
 
 
@@ -145,19 +146,19 @@ async def test_failed_creates_reserve_quota_once_for_each_name_and_in_bounded_nu
     first, second = team.namespaces
     service, _ = await bench.start(reservation_seconds=3600, max_pending=1)
 
-    assert {*await asyncio.gather(*(ask(service, a_pod("web", first)) for _ in range(10)))} == {""}
-    assert await ask(service, a_pod("web", second)) == ""
+    assert {*await asyncio.gather(*(ask(service, a_pod("web", first, NO_CPU)) for _ in range(10)))} == {""}
+    assert await ask(service, a_pod("web", second, NO_CPU)) == ""
     assert await bench.charged(first, "pods") == ["1"]
 
     async def is_refused(pod: Object, why: str) -> bool:
         return why in await ask(service, pod, dryRun=True)
 
-    await until(lambda: is_refused(a_pod("db", first), "exceeded quota: too many pending creates: 1 pods"))
+    await until(lambda: is_refused(a_pod("db", first, NO_CPU), "exceeded quota: too many pending creates: 1 pods"))
     large = a_pod("web", first, {"cpu": "3"})
     assert await ask(service, large) == ""
     await until(lambda: is_refused(a_pod("web", second, {"cpu": "4"}), "would fit without the quota that is reserved"))
     assert "would fit without" not in await ask(service, a_pod("web", second, {"cpu": "5"}))
-    assert 'has no namespace "elsewhere"' in await ask(service, a_pod("web", "elsewhere"))
+    assert 'has no namespace "elsewhere"' in await ask(service, a_pod("web", "elsewhere", NO_CPU))
 
 
 async def test_a_reservation_ends_only_while_the_cluster_answers(team, bench) -> None:
@@ -165,7 +166,7 @@ async def test_a_reservation_ends_only_while_the_cluster_answers(team, bench) ->
     service, link = await bench.start(reservation_seconds=0.1)
 
     link.is_cut = True
-    assert await ask(service, a_pod("web", namespace)) == ""
+    assert await ask(service, a_pod("web", namespace, NO_CPU)) == ""
     await link.until_read("web", 3)
     assert await bench.charged(namespace, "pods") == ["1"]
 
@@ -176,12 +177,12 @@ async def test_a_reservation_ends_only_while_the_cluster_answers(team, bench) ->
 async def test_a_claim_that_is_seen_only_after_its_object_has_gone_needs_no_reservation(team, bench) -> None:
     namespace = team.namespaces[0]
     service, _ = await bench.start(reservation_seconds=3600)
-    await bench.apply(a_pod("brief", namespace))
+    await bench.apply(a_pod("brief", namespace, NO_CPU))
     pod = await bench.get(f"/api/v1/namespaces/{namespace}/pods/brief")
     await bench.until_charged(namespace, "pods", ["1"])
     await bench.kubectl("delete", "pod/brief", "-n", namespace)
     await bench.until_charged(namespace, "pods", [])
-    await bench.apply(a_pod("later", namespace))
+    await bench.apply(a_pod("later", namespace, NO_CPU))
     await bench.until_charged(namespace, "pods", ["1"])
 
     # To the replica, a late admission looks like a watch of claims that lags.
@@ -193,10 +194,10 @@ async def test_a_claim_that_is_seen_only_after_its_object_has_gone_needs_no_rese
 async def test_a_replica_whose_watches_lag_lowers_nothing(team, bench) -> None:
     labelled, late = team.namespaces
     await bench.kubectl("label", "namespace", late, "team-")
-    await bench.apply(a_pod("old", late))
+    await bench.apply(a_pod("old", late, NO_CPU))
     _, lagging = await bench.start(cluster="east", reservation_seconds=0.1)
     lagging.flowing.clear()
-    await bench.apply(a_pod("new", labelled))
+    await bench.apply(a_pod("new", labelled, NO_CPU))
     await bench.kubectl("label", "namespace", late, f"team={team.name}")
 
     await bench.start(cluster="east", reservation_seconds=0.1)
@@ -210,7 +211,7 @@ async def test_a_replica_whose_watches_lag_lowers_nothing(team, bench) -> None:
 
 async def test_a_pod_stops_counting_after_its_grace_period_by_the_clusters_clock(team, bench) -> None:
     namespace = team.namespaces[0]
-    pod = a_pod("stuck", namespace)
+    pod = a_pod("stuck", namespace, NO_CPU)
     pod["spec"]["nodeName"] = "lost"
     pod["metadata"]["finalizers"] = ["example.com/stay"]
     delete = ("delete", "pod/stuck", "-n", namespace, "--wait=false")
@@ -254,7 +255,7 @@ async def test_only_an_update_that_costs_more_is_recorded(team, bench) -> None:
 async def test_a_dynamic_name_is_charged_only_while_a_quota_names_it(team, bench) -> None:
     namespace = team.namespaces[0]
     metric = f"requests.{WIDGETS}-{team.name}"
-    pod = a_pod("web", namespace)
+    pod = a_pod("web", namespace, NO_CPU)
     pod["spec"]["containers"][0]["resources"] = {"limits": {f"{WIDGETS}-{team.name}": "3"}}
     await bench.apply(pod)
     await bench.start()

@@ -44,11 +44,11 @@ def test_pods_are_admitted_up_to_the_limit_and_release_quota_when_they_go(cluste
     assert team.used() == {"pods": "1", "requests.cpu": "1"}
 
     assert "requested: requests.cpu=10," in create(cluster, a_pod("large", first, {"cpu": "10"}), "--dry-run=server")
-    assert create(cluster, a_pod("small", first), "--dry-run=server") == ""
+    assert create(cluster, a_pod("small", first, {"cpu": "0"}), "--dry-run=server") == ""
     assert len(team.claims()) == 1
 
     with ThreadPoolExecutor(6) as pool:
-        answers = list(pool.map(lambda n: create(cluster, a_pod(f"p{n}", second)), range(6)))
+        answers = list(pool.map(lambda n: create(cluster, a_pod(f"p{n}", second, {"cpu": "0"})), range(6)))
     by_length = sorted(answers, key=len)
     admitted = by_length[:2]
     refusal, *others = by_length[2:]

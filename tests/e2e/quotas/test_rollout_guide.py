@@ -26,6 +26,7 @@ from tests.helpers.server.demo import lay_out_clone, running_demo
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
+LARGE = {"cpu": "16", "memory": "1Gi"}
 PAGE = "docs/tasks/rollout.md"
 GPU = "nvidia.com/gpu"
 QUOTAS = "quotas.garden.sapcloud.io"
@@ -130,7 +131,7 @@ def assert_why_warns_about_all_replicas(terminal: Terminal) -> None:
     """Checks a Deployment under Warn, of which one pod fits but all pods together don't."""
     deployment = a_deployment("more", "speech", replicas=5)
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
-    container["resources"] = {"requests": {"cpu": "500m"}}
+    container["resources"] = {"requests": {"cpu": "500m", "memory": "100Mi"}}
     (terminal.clone / "more.json").write_bytes(encode(deployment))
     printed = terminal.run("kubectl quota why -f more.json -o json").stdout
     verdict = decode_json(printed.encode()).value["status"]
@@ -181,8 +182,8 @@ def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
     assert pods_of_vision(cluster) == 7
     quotas = cluster.get(QUOTAS, "-n", "quotas")["items"]
     assert [quota["metadata"]["name"] for quota in quotas if is_enforced(quota)] == ["vision"]
-    cluster.apply(*(a_pod("large", team, {"cpu": "16"}) for team in TEAMS[2:]))
+    cluster.apply(*(a_pod("large", team, LARGE) for team in TEAMS[2:]))
 
     # The guide warns that the unchanged file switches the team back, and promises that this unblocks it at once.
     cluster.kubectl("apply", "-f", str(clone / "quotas.yaml"))
-    cluster.apply(a_pod("large", "vision", {"cpu": "16"}))
+    cluster.apply(a_pod("large", "vision", LARGE))

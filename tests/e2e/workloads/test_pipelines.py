@@ -24,6 +24,7 @@ from tests.helpers.kubernetes.environment import Served, wait_until_discovered
 from tests.helpers.kubernetes.metering import Metering
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_core, a_meter, a_pod
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.exhaustive, pytest.mark.timeout(900)]
 
@@ -49,6 +50,15 @@ c.JupyterHub.services = [dict(name="test", api_token="{token}")]
 c.JupyterHub.load_roles = [dict(name="test", services=["test"], scopes=["admin:servers"])]
 c.KubeSpawner.start_timeout = 600
 """
+
+
+@pytest.fixture(scope="module", autouse=True)
+def deletion_policy(environment) -> Iterator[None]:
+    """The policy that the chart installs by default."""
+    policy = str(ROOT / "hack/helm-chart/policies/deletion.yaml")
+    environment.cluster.kubectl("apply", "-f", policy)
+    yield
+    environment.cluster.kubectl("delete", "-f", policy)
 
 
 @contextmanager
@@ -82,7 +92,7 @@ def configure_airflow(home: Path, namespace: str, kubeconfig: Path) -> dict[str,
     (home / "airflow.cfg").write_text(example(PAGE, "airflow"))
     (home / "dags").mkdir()
     (home / "dags/nightly.py").write_text(DAG)
-    template = a_pod("task", namespace, {"cpu": "1"})
+    template = a_pod("task", namespace)
     template["spec"]["containers"][0]["name"] = "base"
     (home / "pod.yaml").write_text(yaml.safe_dump(template))
     return {
@@ -103,6 +113,8 @@ def test_airflow_waits_for_quota_and_through_outages(
 ) -> None:
     team = metering.team({"requests.cpu": "2"})
     namespace = team.namespaces[0]
+    cluster.kubectl("label", "namespace", namespace, "quota.garden.sapcloud.io/metered=true")
+    cluster.kubectl("apply", "-n", namespace, "-f-", stdin=example(PAGE, "limit-range").encode())
     (meter,) = metering.start()
     metering.enforce(team.meter())
     command = "airflow db migrate && airflow dags reserialize && airflow scheduler --skip-serve-logs"

@@ -157,7 +157,7 @@ def test_the_first_quota_of_the_guide_refuses_until_a_request_is_granted(demo: D
 @pytest.mark.slow
 def test_why_adds_up_a_workload_and_prices_it_without_a_cluster(demo: Demo, clone: Path) -> None:
     def why(namespace: str, replicas: int, cpu: object = "1") -> str:
-        pod = {"spec": {"containers": [{"name": "web", "resources": {"requests": {"cpu": cpu}}}]}}
+        pod = {"spec": {"containers": [{"name": "web", "resources": {"requests": {"cpu": cpu, "memory": "1Gi"}}}]}}
         spec = {"replicas": replicas, "template": pod}
         kind = {"apiVersion": "apps/v1", "kind": "Deployment"}
         manifest = shlex.quote(encode(kind | {"metadata": {"name": "web"}, "spec": spec}).decode())

@@ -87,7 +87,7 @@ async def test_a_dag_and_a_dask_cluster_have_one_row_each_in_all_reports(metered
 
 
 async def test_objects_follow_the_pod_that_owns_them_and_keep_its_name_afterwards(metered: MeteredCluster) -> None:
-    team = await metered.namespace({"requests.cpu": "10"})
+    team = await metered.namespace({"pods": "10"})
     await metered.start_meter()
     await metered.enforce(labels=["owner"])
     await metered.enforce("persistentvolumeclaims")

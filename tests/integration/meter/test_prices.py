@@ -294,7 +294,7 @@ async def test_a_refusal_names_the_highest_price_if_a_node_selector_could_lower_
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": [term]}}}
 
     async def refusal(requests: Mapping[str, str], **spec: object) -> str:
-        pod = a_pod("web", team, requests)
+        pod = a_pod("web", team, {"memory": "0", **requests})
         pod["spec"] |= spec
         answer = await metered.kube.request("POST", f"/api/v1/namespaces/{team}/pods", pod)
         assert answer.status == 403

@@ -6,6 +6,7 @@ A review stores nothing. Its result also shows how the quotas would be affected.
 from collections.abc import Iterator
 
 from apis.garden.v1beta1.common.fields import MAX_METRICS, metric_name_errors, metric_quantities
+from apis.garden.v1beta1.common.omitted_resources import OMITTED, omitted_errors
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
@@ -28,7 +29,9 @@ _SPEC = Struct(
     fields={
         "metrics": metric_quantities(
             "Amounts that would be added to the usage of the namespace, such as the resource requests of "
-            "new pods. They are checked against all limits and budgets, like a new QuotaClaim."
+            "new pods. They are checked against all limits and budgets, like a new QuotaClaim. If a pod's containers "
+            f"omit a request or limit for CPU or memory, name them in the annotation `{OMITTED}`, as in "
+            "`requests.cpu=main,proxy;limits.cpu=proxy`."
         ),
         "secretBindingRef": Struct(
             doc="A binding in the namespace whose quotas are also checked. Used only with `metrics`.",
@@ -120,6 +123,7 @@ _STATUS = Struct(
 
 
 def _rules(review: Object, _old: Object | None) -> Iterator[FieldError]:
+    yield from omitted_errors(review)
     spec = dict_at(review, "spec")
     if "shoot" in spec:
         for field in sorted(spec.keys() & {"metrics", "secretBindingRef"}):

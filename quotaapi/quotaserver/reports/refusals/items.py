@@ -7,7 +7,7 @@ from admission.quota.history.refusal_records import RecordedCause, Tally
 from apis.garden.v1beta1.common.amounts import decimal_text
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
-from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT
+from apis.garden.v1beta1.quotas.refusal_causes import BUDGET_SPENT, RESOURCE_OMITTED
 from apis.meta.encoding import codec
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
@@ -42,8 +42,8 @@ def _cause_fields(cause: RecordedCause, tally: Tally) -> Object:
     fields = _quota_field(cause.lineage[-1].name) if cause.lineage else {}
     if cause.metric:
         fields |= {"metric": cause.metric, "reason": cause.reason}
-    # A spent budget has no amount of its own. Any amount comes from a limit, which the client might not see.
-    if cause.metric in tally.max_requested and cause.reason != BUDGET_SPENT:
+    # These two have no amount of their own. Any amount comes from a limit, which the client might not see.
+    if cause.metric in tally.max_requested and cause.reason not in (BUDGET_SPENT, RESOURCE_OMITTED):
         fields["maxRequested"] = decimal_text(tally.max_requested[cause.metric])
     return fields
 
