@@ -4,7 +4,7 @@ import asyncio
 from dataclasses import dataclass, field
 from typing import Final
 
-from apis.garden.v1beta1.quotas.refusal_causes import objections_of, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import objections_of, omission_messages, shortages_of
 from apis.meta.unstructured import own_namespace
 from quotaapi.console.plugin.why.backoff import Backoff, find_backoffs
 from quotaapi.kube.api_client import KubeClient
@@ -47,7 +47,7 @@ async def _try(client: KubeClient, backoff: Backoff, retries: Retries) -> None:
         for resource, obj in backoff.next_objects:
             await client.request("POST", resource.path(namespace), obj, query={"dryRun": "All"})
     except Refused as error:
-        if objections := objections_of(error.causes):
+        if objections := [*omission_messages(shortages_of(error.causes)), *objections_of(error.causes)]:
             retries.refused.append((backoff, "; ".join(objections)))
         elif shortages_of(error.causes):
             retries.over_quota.append(backoff)

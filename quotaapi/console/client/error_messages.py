@@ -11,7 +11,7 @@ from typing import Final
 
 import aiohttp
 
-from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, objections_of, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, objections_of, omission_messages, shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.text.names import metric_word
@@ -93,8 +93,8 @@ def objections(review: Object) -> list[Fault]:
     """
     reason = review.get("reason", "")
     causes = review.get("causes", ())
-    if shortages_of(causes):
-        return list(map(Fault, objections_of(causes)))
+    if shortages := shortages_of(causes):
+        return list(map(Fault, (*omission_messages(shortages), *objections_of(causes))))
     return (_of_fields(causes) or [Fault(reason)]) if reason else []
 
 

@@ -13,7 +13,7 @@ from typing import Final
 
 from apis.garden.v1beta1.common.fields import Action
 from apis.garden.v1beta1.common.metric_names import canonical_name
-from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_title
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
@@ -61,7 +61,7 @@ class RefusalSummary:
             return "Various limits"
         if not self.cause.quota:
             return self.cause.source
-        return metric_title(self.cause.metric, before="budget" if self.cause.is_budget else "limit")
+        return self.cause.title
 
     def attempts(self, here: str = "") -> str:
         """Returns text such as "Refused Job/train (4 GPUs) in lab. The last of 13 attempts was", for a time to follow.
@@ -142,8 +142,11 @@ def _summary(
 ) -> RefusalSummary:
     urgent = [refusal for refusal in refusals if now - refusal.last_time < _URGENT and not refusal.is_resolved]
     example = max(urgent or refusals, key=lambda refusal: (bool(refusal.metric), refusal.last_time))
-    # A higher limit wouldn't help while a budget is spent.
-    cause = max((cause for cause in example.exceeded if cause.quota == quota), key=lambda cause: cause.is_budget)
+    # A higher limit wouldn't help while a budget is spent, or if the pods omit its metric.
+    causes = (cause for cause in example.exceeded if cause.quota == quota)
+    cause = max(causes, key=lambda cause: (cause.is_omitted, cause.is_budget))
+    if cause.is_omitted:
+        return RefusalSummary(refusals, bool(urgent), example, cause, None)
     kind = AppliedBudget if cause.is_budget else AppliedLimit
     by_metric = {restriction.metric: restriction for restriction in restrictions if isinstance(restriction, kind)}
     return RefusalSummary(refusals, bool(urgent), example, cause, by_metric.get(canonical_name(cause.metric)))

@@ -13,8 +13,9 @@ from typing import Final, cast
 
 from apis.garden.v1beta1.common.amounts import readable
 from apis.garden.v1beta1.common.fields import Action
+from apis.garden.v1beta1.common.metric_nouns import metric_title
 from apis.garden.v1beta1.common.quota_ref import QuotaRef, referenced_name
-from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED, TOO_MANY_QUOTAS
+from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED, RESOURCE_OMITTED, TOO_MANY_QUOTAS
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
 from apis.garden.v1beta1.reports.parameters import MAX_LIMIT
 from apis.garden.v1beta1.reports.refusal import REFUSAL
@@ -58,13 +59,22 @@ class Exceeded:
 
     `quota` has the form `namespace/name`, and is empty for the maximum number of a namespace's claims or quotas.
     `metric` is empty in the row that combines the refusals of several workloads. `max_requested` is the largest amount
-    that one request asked for, ready for display, or "" if the server reports none.
+    that one request asked for, ready for display, or "" if the server reports none. `is_omitted` is true if the
+    pods didn't specify the metric, so that a higher limit wouldn't help.
     """
 
     quota: str
     metric: str
     is_budget: bool
     max_requested: str = ""
+    is_omitted: bool = False
+
+    @property
+    def title(self) -> str:
+        """Text such as "GPU limit", "Cost budget" or "Pods must specify requests.cpu"."""
+        if self.is_omitted:
+            return f"Pods must specify {self.metric}"
+        return metric_title(self.metric, before="budget" if self.is_budget else "limit")
 
     @property
     def source(self) -> str:
@@ -195,8 +205,10 @@ def parse_refusal(item: RawRefusal, listed_under: str = "") -> Refusal:
 
 def _exceeded(cause: RawRefusal | RawExceeded) -> Exceeded:
     metric = cause.get("metric", "")
-    is_budget = cause.get("reason", QUOTA_EXCEEDED) != QUOTA_EXCEEDED
-    return Exceeded(_quota_of(cause), metric, is_budget, readable(metric, cause.get("maxRequested", "")))
+    reason = cause.get("reason", QUOTA_EXCEEDED)
+    is_budget = reason not in (QUOTA_EXCEEDED, RESOURCE_OMITTED)
+    requested = readable(metric, cause.get("maxRequested", ""))
+    return Exceeded(_quota_of(cause), metric, is_budget, requested, is_omitted=reason == RESOURCE_OMITTED)
 
 
 def _quota_of(cause: RawRefusal | RawExceeded) -> str:

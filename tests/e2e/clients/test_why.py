@@ -167,7 +167,7 @@ def test_an_applied_workload_without_its_pods_does_not_fit(cluster, team: Team, 
 def test_limit_ranges_and_resource_quotas_count(cluster, team: Team, why: Why) -> None:
     limit_range = a_core("LimitRange", "sizes", spec={"limits": [{"type": "Container", "max": {"cpu": "2"}}]})
     web = a_workload("Deployment", "web", 3, cpu=None)
-    expect(why(web), FITS)
+    expect(why(web), DOES_NOT_FIT, "failed quota:", "requests.cpu for: main", "Deployment/web", "LimitRange")
     expect(why(limit_range, web), DOES_NOT_FIT, "needs 6")
 
     apply(team, limit_range, a_core("ResourceQuota", "core", spec={"hard": {"cpu": "3", "secrets": "1"}}))
@@ -176,6 +176,21 @@ def test_limit_ranges_and_resource_quotas_count(cluster, team: Team, why: Why) -
     expect(why(a_workload("Job", "large", 1, "3")), MAY_NOT_FIT, "maximum cpu usage")
     expect(why(a_workload("Job", "wide", 4)), DOES_NOT_FIT, "ResourceQuota shop/core", "needs 4")
     expect(why(a_core("Secret", "one"), a_core("Secret", "two")), DOES_NOT_FIT, "secrets", "needs 2")
+
+
+@limited({"pods": "5"})
+def test_only_new_pods_have_to_specify_what_a_quota_limits(cluster, team: Team, why: Why) -> None:
+    queued = a_workload("Pod", "queued", cpu=None)
+    queued["spec"]["schedulingGates"] = [{"name": "example.com/queue"}]
+    apply(team, queued, a_workload("Deployment", "web", cpu=None))
+    cluster.wait(lambda: len(cluster.get("pods", "-n", team.namespaces[0])["items"]) == 2)
+    limit = '-p={"spec":{"metrics":{"requests.cpu":"4"}}}'
+    cluster.kubectl("patch", "squota", team.name, "-n", team.namespaces[0], "--type=merge", limit)
+
+    expect(why(stored="pod/queued"), FITS)
+    code, shown = why(stored="deployment/web")
+    assert code == FITS
+    assert mentions(" ".join(shown.split()), "next pod", "requests.cpu for: main")
 
 
 def test_namespaces_add_up_under_a_shared_quota_even_if_they_are_new(cluster, team: Team, why: Why) -> None:
@@ -189,6 +204,9 @@ def test_namespaces_add_up_under_a_shared_quota_even_if_they_are_new(cluster, te
     expect(why(there, who=cluster.admin), MAY_NOT_FIT, "doesn't exist")
     expect(why(namespace, there, who=cluster.admin), FITS)
     expect(why(namespace, here, there, who=cluster.admin), DOES_NOT_FIT, "needs 6")
+    bare = a_workload("Deployment", "bare", cpu=None)
+    bare["metadata"]["namespace"] = name
+    expect(why(namespace, bare, who=cluster.admin), DOES_NOT_FIT, "requests.cpu for: main", "Deployment/bare")
     core = a_core("ResourceQuota", "core", name, spec={"hard": {"memory": "1Gi"}})
     expect(why(namespace, core, there, who=cluster.admin), MAY_NOT_FIT, "ResourceQuota/core", "requests.memory")
 

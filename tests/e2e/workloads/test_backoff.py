@@ -108,11 +108,12 @@ def test_doctor_names_the_workloads_that_we_still_refuse(cluster, metering: Mete
     with_volume = a_workload("StatefulSet", "db", volumeClaimTemplates=[a_volume_claim("data", 2)])
     unrelated = a_workload("Deployment", "unrelated")
     pod_spec_of(unrelated)["serviceAccountName"] = "missing"
-    deploy(cluster, namespace, unpriceable, large, with_volume, unrelated)
-    cluster.wait(lambda: len(failures(cluster, namespace)) == 4)
+    deploy(cluster, namespace, unpriceable, large, with_volume, unrelated, a_workload("Deployment", "bare", cpu=None))
+    cluster.wait(lambda: len(failures(cluster, namespace)) == 5)
 
-    over_quota, refused = (line for line in diagnosis().splitlines() if f" in {namespace}" in line)
+    over_quota, omitting, refused = (line for line in diagnosis().splitlines() if f" in {namespace}" in line)
 
     assert mentions(over_quota, "limit", "DaemonSet/large", "StatefulSet/db")
     assert mentions(refused, "Job/unpriceable", "cannot be priced")
+    assert mentions(omitting, "Deployment/bare", "requests.cpu for: main", "LimitRange")
     assert "unrelated" not in over_quota

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
-from admission.meter_pricing.pod_resources import with_default_requests
-from apis.kubernetes.pods import CONTAINER_FIELDS, containers_of
+from apis.garden.v1beta1.common.omitted_resources import omitted_resources
+from apis.kubernetes.pods import CONTAINER_FIELDS
 from apis.meta.encoding import codec
 from apis.meta.unstructured import controller_of, dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
@@ -126,14 +126,11 @@ class Manifest:
 
     def missing_resources(self, pod: Object) -> Iterator[tuple[str, str]]:
         """Yields each ResourceQuota in the file that requires a request or limit that a pod lacks, with that metric."""
-        spec = with_default_requests(pod["spec"])
-        containers = [] if spec.get("resources") else containers_of(spec)
+        omitted = omitted_resources(pod["spec"])
         for quota in self.of_kind("ResourceQuota", own_namespace(pod)):
             for name in dict_at(quota, "spec", "hard"):
-                side, _, resource = (name if "." in name else f"requests.{name}").partition(".")
-                is_missing = any(resource not in dict_at(container, "resources", side) for container in containers)
-                if is_missing and resource in ("cpu", "memory"):
-                    yield title_of(quota), f"{side}.{resource}"
+                if (metric := name if "." in name else f"requests.{name}") in omitted:
+                    yield title_of(quota), metric
 
 
 def _with_defaults(container: Object, item: Object) -> Object:

@@ -11,6 +11,7 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from admission.quota.model.usage import Usage
+from apis.garden.v1beta1.common.omitted_resources import Omitted
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.meta.types.units import ZERO, Nanos, Sums
 from apis.meta.values import Object
@@ -69,6 +70,8 @@ class Need:
     """The namespaces and names of the quotas that apply through the binding of a Shoot or a QuotaClaim."""
     causes: list[Object] = field(default_factory=list)
     """The refusals that don't depend on the rest of the file, such as a spent budget, as causes of a Status."""
+    omitted: Omitted = field(default_factory=dict)
+    """What its pods' containers don't specify. It is only set in a new namespace, which the server can't review."""
     doubts: list[Doubt] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)

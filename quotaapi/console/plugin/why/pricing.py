@@ -18,6 +18,7 @@ from admission.meter_pricing.services import service_counts
 from admission.meter_pricing.volume_claims import broader_metrics, volume_claim_usage
 from admission.quota.model.usage import Usage, decode, encode
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, CLAIM_COUNT, COST
+from apis.garden.v1beta1.common.omitted_resources import OMITTED, Omitted, omitted_annotation, omitted_resources
 from apis.garden.v1beta1.metering.meter import (
     DENY,
     PODS,
@@ -28,7 +29,14 @@ from apis.garden.v1beta1.metering.meter import (
     meter_name,
 )
 from apis.garden.v1beta1.metering.quotaclaim import charged_of
-from apis.garden.v1beta1.quotas.refusal_causes import NOTE, OBJECTION, QUOTA_EXCEEDED, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import (
+    FAILED_QUOTA,
+    NOTE,
+    OBJECTION,
+    QUOTA_EXCEEDED,
+    RESOURCE_OMITTED,
+    shortages_of,
+)
 from apis.kubernetes.pods import is_gated, without_gates
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
@@ -57,7 +65,8 @@ class Price:
     """The charge of one object, and what else its dry run has shown.
 
     `admitted` is the object as the cluster would store it, if the dry run succeeded. `failure` is the error if
-    something other than a quota refused it. `is_quoted` says whether the meter reported `usage`.
+    something other than a quota refused it. `is_quoted` says whether the meter reported `usage`. If it
+    didn't see a pod as it will run, `omitted` has the requests and limits that the pod's containers don't specify.
     """
 
     usage: Usage
@@ -68,6 +77,12 @@ class Price:
     causes: Sequence[Object] = ()
     warnings: Sequence[str] = ()
     doubts: list[Doubt] = field(default_factory=list)
+    omitted: Omitted = field(default_factory=dict)
+
+    def forget_omitted(self) -> None:
+        """Turns this into the price of a pod that exists, because only a new one has to specify its resources."""
+        self.causes = [cause for cause in self.causes if cause.get("reason") != RESOURCE_OMITTED]
+        self.omitted = {}
 
 
 def is_custom(metric: str) -> bool:
@@ -91,6 +106,14 @@ def built_in_usage(resource: ResourceType, obj: Object, weights: GpuWeights = DE
     elif resource.name == RESOURCE_CLAIMS:
         usage |= weights.with_slices(requested_devices(obj))
     return usage
+
+
+def review_of(usage: Usage, omitted: Omitted) -> Object:
+    """Returns the QuotaReview that asks about additional usage, from pods whose containers have `omitted` metrics."""
+    review = new_object("QuotaReview", spec={"metrics": encode(usage)})
+    if omitted:
+        review["metadata"] = {"annotations": {OMITTED: omitted_annotation(omitted)}}
+    return review
 
 
 def _metered_usage(resource: ResourceType, obj: Object, charge: Usage) -> Usage:
@@ -129,6 +152,7 @@ class Pricing:
             response = await lookup.session.call(method, path, obj, **options)
         except Refused as error:
             price = _quoted(resource, obj, error.warnings) or await self._estimate(resource, obj)
+            price.omitted = {}  # A LimitRange or a webhook might have filled that in.
             if shortages_of(error.causes):
                 price.causes = error.causes
             # A ResourceQuota is checked later, but without a quote, nothing shows what admission added to a pod.
@@ -152,27 +176,29 @@ class Pricing:
         if price.is_quoted:
             metrics = encode({metric: nanos for metric, nanos in price.usage.items() if metric != CLAIM_COUNT})
             need.charged.append({"kind": kind, "count": count, "metrics": metrics})
+        if await self._lookup.is_new(need.namespace):
+            need.omitted = {**need.omitted, **price.omitted}
         if not price.is_enforced:
             return
         need.enforced.update(price.usage)
-        causes = price.causes if price.is_quoted else await self.review(need, price.usage)
+        causes = price.causes if price.is_quoted else await self.review(need, price.usage, price.omitted)
         # Limits are checked for the whole file, which may also release quota.
         need.causes += (cause for cause in causes if cause.get("reason") not in (QUOTA_EXCEEDED, NOTE))
         need.warnings += (f"{need.title}: {cause['message']}" for cause in causes if cause.get("reason") == NOTE)
 
-    async def review(self, need: Need, usage: Usage) -> Sequence[Object]:
+    async def review(self, need: Need, usage: Usage, omitted: Omitted | None = None) -> Sequence[Object]:
         """Asks the server about additional usage, and returns the causes if it would be refused."""
         lookup = self._lookup
         if await lookup.is_new(need.namespace) or not await lookup.items(path_of("appliedquotas", need.namespace)):
             return ()
-        question = new_object("QuotaReview", spec={"metrics": encode(usage)})
+        question = review_of(usage, omitted or {})
         response = await if_readable(lookup.session.call("POST", path_of("quotareviews", need.namespace), question))
         if response is None:
             why = "you aren't allowed to create QuotaReviews, so budgets weren't checked."
             need.doubts.append(Doubt(f"{why} {TEAM_ROLES}"))
             return ()
         status = response.body["status"]
-        need.warnings += (warning for warning in status.get("warnings", ()) if EXCEEDED_QUOTA in warning)
+        need.warnings += (text for text in status.get("warnings", ()) if EXCEEDED_QUOTA in text or FAILED_QUOTA in text)
         if status["allowed"]:
             return ()
         return list_at(status, "causes") or [{"reason": OBJECTION, "message": status["reason"]}]
@@ -182,6 +208,8 @@ class Pricing:
         meters = await self._lookup.items(path_of("meters"))
         spec: Object = next((meter["spec"] for meter in meters or () if name_of(meter) == resource.name), {})
         price = Price(built_in_usage(resource, obj, GpuWeights(spec)))
+        if resource.name == PODS:
+            price.omitted = omitted_resources(obj["spec"])
         if spec:
             prices = MeterPrices(spec)
             rates = prices.highest(dict_at(obj, "spec", "nodeSelector"))

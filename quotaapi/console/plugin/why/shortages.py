@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from apis.garden.v1beta1.common.amounts import in_one_unit, money_text
 from apis.garden.v1beta1.common.metric_names import COST
-from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, Shortage
+from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, OmittedResource, Shortage, refusal_message
 from apis.meta.types.quantity import Quantity, nanos_of, text_of
 from quotaapi.console.plugin.output.view import Row
 from quotaapi.console.text.names import metric_word
@@ -12,6 +12,8 @@ from quotaapi.console.text.names import metric_word
 
 def shortage_text(shortage: Shortage, prefix: str = "") -> str:
     """Returns a sentence about a limit or budget. `prefix` is put in front of the quota's name."""
+    if isinstance(shortage, OmittedResource):
+        return refusal_message([shortage])
     quota = prefix + str(shortage.quota)
     if not isinstance(shortage, ExceededLimit):
         return f"{quota}: {shortage}"

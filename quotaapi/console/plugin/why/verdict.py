@@ -5,13 +5,16 @@ from dataclasses import asdict, dataclass, field
 from typing import Final
 
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
+from admission.quota.model.refusal import unspecified
 from admission.quota.model.usage import QuotaLimit, Usage, encode
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, DEVICES_OF_CLASS
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.refusal_causes import (
     BUDGET_SPENT,
     NO_NEXT_STEPS,
     OBJECTION,
+    RESOURCE_OMITTED,
     ExceededLimit,
     NextSteps,
     objections_of,
@@ -85,6 +88,8 @@ class Verdict:
             covered = list(filter(account.covers, needs))
             for limit in account.limits:
                 self._check_limit(account, limit, covered)
+            for need in covered:
+                self._check_omitted(account, need)
         for need in needs:
             self._add(need, {metric for account in accounts if account.covers(need) for metric in account.restricted})
 
@@ -110,8 +115,21 @@ class Verdict:
             self.unchecked += (f"If {need.condition}: {text}" for text in texts)
         else:
             self.causes += need.causes
+            if any(cause.get("reason") == RESOURCE_OMITTED for cause in need.causes):
+                self.notes.append(f"The pods of {need.title} omit a request or limit that a quota requires.")
         if metrics := encode({metric: need.peak(metric) for metric in restricted}):
             self.objects.append({"namespace": need.namespace, "name": need.title, "metrics": metrics})
+
+    def _check_omitted(self, account: Account, need: Need) -> None:
+        # `WorkloadReview` checks the file's ResourceQuotas, because those can also be in an existing namespace.
+        if account.is_resource_quota or not (found := unspecified(account.quota, account.limits, need.omitted)):
+            return
+        if account.only_warns or PODS not in need.enforced:
+            self.warnings.append(f"{need.title}: {refusal_message(found)}")
+        elif account.condition:
+            self.unchecked.append(f"{need.title}: if {account.condition}: {refusal_message(found)}")
+        else:
+            need.causes += (asdict(shortage.cause()) for shortage in found)
 
     def _check_limit(self, account: Account, limit: QuotaLimit[Nanos], needs: Sequence[Need]) -> None:
         metric = limit.metric

@@ -13,6 +13,7 @@ from admission.meter_pricing.pod_resources import amounts
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.metric_names import COST, DEVICE_CLASS_RESOURCE, DEVICES_OF_CLASS, is_extended_resource
 from apis.garden.v1beta1.metering.meter import RESOURCE_CLAIMS, count_metric
+from apis.garden.v1beta1.quotas.refusal_causes import omission_messages, shortages_of
 from apis.kubernetes.nodes import PLACEMENT_FIELDS, may_run_on, with_daemon_tolerations
 from apis.kubernetes.pods import containers_of, is_gated, node_of
 from apis.kubernetes.workloads import REPLICA_SET_OWNERS
@@ -61,12 +62,16 @@ class WorkloadReview:
             need.doubts.append(Doubt("you aren't allowed to list its pods."))
             return []
         price = await self._pod_price(pod)
+        if self._stored and self._workload["kind"] == "Pod":
+            price.forget_omitted()
         claims = await self._claim_prices(price.admitted or pod)
         replica = summed(part.usage for part in (price, *claims.values()))
         replicas, autoscaler = await self._replicas(pod, replica)
         kept = kept_pods(self._workload, self._stored or {}, pods, replicas)
 
         await self._add(price, "Pod", replicas - len(kept))
+        if len(kept) >= replicas and (omissions := omission_messages(shortages_of(price.causes))):
+            need.warnings.append(f"{need.title}: its next pod will be refused: {'; '.join(omissions)}")
         await self._add_claims(claims, kept, replicas)
         if len(kept) < replicas or not all(map(node_of, kept)):
             need.doubts += _doubts_about_devices(price.admitted or pod)

@@ -21,6 +21,7 @@ from quotaapi.cli.kubectl_quota.flags import parse
 from quotaapi.console.model.suggestions import SuggestionQuery, Suggestions, limit_for, suggest
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.plugin.usage.ranking import column_order
+from tests.helpers.facts import mentions
 
 CPU = "requests.cpu"
 GPU = "requests.nvidia.com/gpu"
@@ -82,8 +83,9 @@ def test_a_team_gets_the_sum_of_its_namespaces_including_pending_pods() -> None:
         in_use("shop", {CPU: "800m"}),
     )
     assert limits(found) == {"shop": {CPU: "1", GPU: "0"}, "vision": {CPU: "10", "requests.memory": "10Gi", GPU: "5"}}
-    (note,) = found.notes
-    assert note.endswith(": vision.")
+    pending, required = found.notes
+    assert pending.endswith(": vision.")
+    assert mentions(required, CPU, "requests.memory", "LimitRange")
 
 
 def test_whatever_is_left_out_is_named() -> None:
@@ -96,7 +98,7 @@ def test_whatever_is_left_out_is_named() -> None:
     ]
     found = for_teams(teams, *usage, existing=existing)
     assert limits(found) == {"idle": {CPU: "0", "requests.memory": "0"}, "new": {CPU: "2"}}
-    named = [note.rpartition(": ")[2] for note in found.notes]
+    named = [note.rpartition(": ")[2] for note in found.notes[:-1]]
     assert named == ["stray.", "named, selected.", "idle."]
 
 
@@ -125,7 +127,7 @@ def test_kube_system_is_neither_counted_nor_selected() -> None:
 
 
 def test_a_team_that_could_edit_its_own_quota_causes_a_warning() -> None:
-    (note,) = for_teams({"quotas": "shop"}, in_use("quotas", {CPU: "1"})).notes
+    _, note = for_teams({"quotas": "shop"}, in_use("quotas", {CPU: "1"})).notes
     assert note.startswith("Warning: ")
 
 
