@@ -35,6 +35,13 @@ def test_every_dependency_has_a_lower_and_an_upper_bound() -> None:
             assert {">=", "<"} <= {bound.operator for bound in requirement.specifier}, requirement
 
 
+def test_no_orjson_is_allowed_that_refuses_valid_json() -> None:
+    """With 3.11, `test_a_document_may_start_indented_and_go_on_densely` fails."""
+    (orjson,) = (requirement for requirement in requirements()["server"] if requirement.name == "orjson")
+
+    assert not orjson.specifier.contains("3.11.9")
+
+
 @pytest.mark.parametrize(
     ("path", "blocks"), [(EVERYTHING, list(requirements())), (IMAGE, ["server", "tracing"]), (ETCD, ["etcd"])]
 )
