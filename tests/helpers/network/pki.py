@@ -39,10 +39,19 @@ class Pair:
 class Authority:
     """Issues certificates like those of a cluster. Client certificates have no subject alternative names."""
 
-    def __init__(self, directory: Path, name: str, *, strict: bool = True, identifiers: bool = True) -> None:
+    def __init__(
+        self,
+        directory: Path,
+        name: str,
+        *,
+        strict: bool = True,
+        identifiers: bool = True,
+        parent: "Authority | None" = None,
+    ) -> None:
         """Creates a CA. Unless it is `strict`, Go accepts it, but Python 3.13's default context does not.
 
         Without `identifiers`, neither the CA nor its client certificates have key identifiers.
+        With a `parent`, it is an intermediate CA.
         """
         directory.mkdir(parents=True, exist_ok=True)
         self._directory = directory
@@ -50,12 +59,13 @@ class Authority:
         self._identifiers = identifiers
         self._key = ec.generate_private_key(ec.SECP256R1())
         subject = _subject(name, ())
-        builder = _builder(subject, subject, self._key.public_key(), identifiers=identifiers).add_extension(
+        issuer = parent._cert.subject if parent else subject
+        builder = _builder(subject, issuer, self._key.public_key(), identifiers=identifiers).add_extension(
             x509.BasicConstraints(ca=True, path_length=None), critical=True
         )
         if strict:
             builder = builder.add_extension(_SIGNS_CERTIFICATES, critical=True)
-        self._cert = builder.sign(self._key, hashes.SHA256())
+        self._cert: x509.Certificate = builder.sign((parent or self)._key, hashes.SHA256())
         self.path = directory / f"{name}.crt"
         self.path.write_bytes(self._cert.public_bytes(serialization.Encoding.PEM))
 
@@ -120,6 +130,10 @@ class Authority:
             .sign(self._key, hashes.SHA256())
         )
         return self._write(file_name, cert, key)
+
+    def server_without_names(self, common: str) -> Pair:
+        """A certificate that only has its host as the common name, which Go ignores."""
+        return self.client(common, purpose=ExtendedKeyUsageOID.SERVER_AUTH)
 
     def _write(self, name: str, cert: x509.Certificate, key: ec.EllipticCurvePrivateKey, chain: bytes = b"") -> Pair:
         pair = Pair(self._directory / f"{name}.crt", self._directory / f"{name}.key")

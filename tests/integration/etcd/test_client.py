@@ -17,6 +17,7 @@ from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.stacks import etcd_stack
 from tests.helpers.etcd.transactions import create
 from tests.helpers.network.fault_proxy import fault_proxy
+from tests.helpers.network.pki import Authority
 from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects.builders import a_profile
 from tests.helpers.server.process import ServerProcess
@@ -149,6 +150,30 @@ async def test_concurrent_reads_of_the_revision_share_requests(etcd_process: Etc
         assert min(revisions) > 0
 
 
+async def first_response(client: Client) -> object:
+    """Waits for an etcd that is starting."""
+    async with asyncio.timeout(20):
+        while True:
+            try:
+                return await client.read(RANGE, READ)
+            except Unavailable:
+                await asyncio.sleep(0.05)
+
+
+async def test_an_intermediate_ca_is_trusted_without_its_issuer(tmp_path: Path) -> None:
+    intermediate = Authority(tmp_path, "intermediate", parent=Authority(tmp_path, "root"))
+    intermediate.server("server")
+    etcd = TlsEtcd(tmp_path / "etcd", tmp_path, ask_clients=False)
+    client = Client([etcd.url], tls=tls_context(ca_file=str(intermediate.path)))
+    try:
+        await asyncio.to_thread(etcd.launch)
+
+        assert await first_response(client)
+    finally:
+        await client.close()
+        etcd.stop()
+
+
 @pytest.mark.parametrize("with_client_certificate", [False, True])
 async def test_tls_by_ca_alone_and_with_a_client_certificate(tmp_path: Path, with_client_certificate: bool) -> None:
     certificates = tmp_path / "certificates"
@@ -163,13 +188,7 @@ async def test_tls_by_ca_alone_and_with_a_client_certificate(tmp_path: Path, wit
     without_ca = Client([etcd.url])
     try:
         await asyncio.to_thread(etcd.launch)
-        async with asyncio.timeout(20):
-            while True:
-                try:
-                    await client.read(RANGE, READ)
-                    break
-                except Unavailable:
-                    await asyncio.sleep(0.05)
+        await first_response(client)
         with pytest.raises(Unavailable, match="certificate verify failed"):
             await without_ca.read(RANGE, READ)
     finally:
