@@ -34,6 +34,9 @@ _OF_USER: Final = ("client-certificate", "client-key", "token", "as", "as-uid")
 _UNBOUNDED_SECONDS: Final = 86400.0
 """The timeout that `--request-timeout=0` stands for. In kubectl, 0 means no timeout, and here it means one day."""
 
+_RETRIES: Final = 10
+"""How often kubectl repeats a request after a 429."""
+
 _UNSUPPORTED: Final = {
     ("--username", "--password"): "kube-apiserver no longer has basic authentication",
     ("--as-user-extra",): "set as-user-extra in the kubeconfig",
@@ -108,6 +111,7 @@ def overrides_of(options: argparse.Namespace) -> Overrides:
         cluster=_fields(given, _OF_CLUSTER),
         user=_fields(given, _OF_USER) | ({"as-groups": groups} if groups else {}),
         timeout_seconds=given.get("request_timeout", TIMEOUT_SECONDS) or _UNBOUNDED_SECONDS,
+        retries=_RETRIES,
     )
 
 

@@ -1,19 +1,23 @@
-"""Obtains the credentials of a kubeconfig user by reading its token file or running its exec plugin.
+"""Obtains the credentials of a kubeconfig user from its token file, its exec plugin or its stored OIDC token.
 
-The `kubernetes` library can also run plugins, but it hides their prompts, and continues without credentials
-if they fail.
+The `kubernetes` library must never see a kubeconfig. It renews OIDC tokens without verifying the provider's
+certificate, and leaves keys in temporary files. It also hides the prompts of plugins, and continues without
+credentials if they fail.
 """
 
 import asyncio
 import os
+import shlex
 import shutil
 import sys
-from base64 import b64encode
+from base64 import b64encode, urlsafe_b64decode
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from apis.meta.clock import utc_now
 from apis.meta.encoding import codec
-from apis.meta.unstructured import dict_at
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.kube.kube_api import ClusterAccessError
 from quotaapi.kube.kubeconfig import Context
@@ -36,7 +40,7 @@ _CLUSTER_INFO: Final = (
 async def credentials(context: Context) -> Object:
     """Returns the context's user entry with its credentials filled in.
 
-    The field `tokenFile` is replaced with the token in that file. The field `exec` is replaced with the
+    The fields `tokenFile` and `auth-provider` are replaced with their token. The field `exec` is replaced with the
     credentials that the plugin returns. Raises ClusterAccessError or OSError if the credentials
     can't be obtained.
     """
@@ -45,8 +49,11 @@ async def credentials(context: Context) -> Object:
     user = dict(context.user)
     path = user.pop("tokenFile", "")
     plugin = user.pop("exec", None)
+    provider = user.pop("auth-provider", None)
     if path:
-        user["token"] = _read(path).decode().strip()
+        user["token"] = read_file(path).decode().strip()
+    if provider and "token" not in user:
+        user["token"] = _id_token(provider, context)
     if plugin and not user.keys() & _STATIC:
         user |= _as_user(await _run(plugin, context.cluster))
     if not user.get("token", "").isprintable():
@@ -54,7 +61,22 @@ async def credentials(context: Context) -> Object:
     return user
 
 
-def _read(path: str) -> bytes:
+def _id_token(provider: Object, context: Context) -> str:
+    """Returns the OIDC token that kubectl has stored. Raises ClusterAccessError if it is missing or has expired.
+
+    Only kubectl renews it. A refresh token may work just once, so whoever uses it must also rewrite the kubeconfig.
+    """
+    token = text_at(provider, "config", "id-token")
+    with suppress(ValueError, TypeError, KeyError, codec.DecodeError):
+        _, claims, _ = token.split(".")
+        if codec.decode_json(urlsafe_b64decode(f"{claims}==")).value["exp"] > utc_now().timestamp():
+            return token
+    command = shlex.join((*context.kubectl, "auth", "whoami"))
+    raise ClusterAccessError(f"the OIDC token has expired, or is missing or malformed: run `{command}` to renew it")
+
+
+def read_file(path: str) -> bytes:
+    """Reads a file that a kubeconfig names. Raises ClusterAccessError."""
     try:
         return Path(path).read_bytes()
     except OSError as error:
@@ -110,7 +132,7 @@ def _environment(plugin: Object, cluster: Object, *, interactive: bool) -> dict[
 def _cluster_info(cluster: Object) -> Object:
     info: Object = {key: cluster[key] for key in _CLUSTER_INFO if key in cluster}
     if path := cluster.get("certificate-authority"):
-        info.setdefault("certificate-authority-data", b64encode(_read(path)).decode())
+        info.setdefault("certificate-authority-data", b64encode(read_file(path)).decode())
     for extension in cluster.get("extensions", ()):
         if extension["name"] == "client.authentication.k8s.io/exec":
             info["config"] = extension["extension"]

@@ -40,7 +40,7 @@ class KubeResponse:
     """A response from kube-apiserver, with its decoded JSON body and the texts of its Warning headers.
 
     `repeated` is true if the request was retried because the response to an earlier attempt was lost. `date`
-    is the Date header, and `size` is the length of the body in bytes.
+    is the Date header, and `size` is the length of the body in bytes. `retry_after` is the Retry-After header.
     """
 
     status: int
@@ -49,6 +49,7 @@ class KubeResponse:
     repeated: bool = False
     date: str = field(default="", compare=False)
     size: int = field(default=0, compare=False)
+    retry_after: str = field(default="", compare=False)
 
     @property
     def message(self) -> str:

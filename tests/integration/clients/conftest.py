@@ -2,7 +2,7 @@
 
 import itertools
 import shutil
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
 import pytest
@@ -10,6 +10,7 @@ import pytest
 from apis.meta.values import Object
 from tests.helpers.clients.kubectl import Kubectl, minor_version
 from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.fakes.recorder import Recorder, recording
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.server.process import ServerProcess
 
@@ -55,3 +56,11 @@ def kubectl(server: ServerProcess, kubectl_home: Path, kubectl_minor: int, names
 def team(namespace: str) -> Object:
     """The manifest of a quota that is not stored yet."""
     return a_quota(name="team", namespace=namespace, metrics={"cpu": "4", "memory": "8Gi"})
+
+
+@pytest.fixture
+async def recorder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Recorder]:
+    for name in ("HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"):
+        monkeypatch.delenv(name, raising=False)
+    async with recording(tmp_path) as running:
+        yield running
