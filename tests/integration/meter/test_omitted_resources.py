@@ -2,6 +2,7 @@
 
 import pytest
 
+from apis.garden.v1beta1.common.omitted_resources import OMITTED
 from apis.garden.v1beta1.metering.claim_increase import INCREASE
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
@@ -10,7 +11,7 @@ from tests.helpers.meter.pods import GATES, create, pod
 from tests.helpers.objects.builders import a_binding, a_core, a_metered_cluster, a_pod, a_profile, a_quota, a_shoot
 from tests.helpers.waiting import until
 
-OMITTED = "ResourceOmitted"
+REASON = "ResourceOmitted"
 
 
 def with_sidecar(name: str, team: str, **spec: object) -> Object:
@@ -44,7 +45,7 @@ async def test_a_new_pod_is_refused_and_the_refusal_is_reported(metered: Metered
 
     rows = await refusals(metered, team)
     assert {(row["workload"], row["action"], row["metric"], row["reason"]) for row in rows} == {
-        ("Pod/web", "Deny", "requests.cpu", OMITTED)
+        ("Pod/web", "Deny", "requests.cpu", REASON)
     }
     assert not any(row.get("resolved") for row in rows)
 
@@ -83,7 +84,7 @@ async def test_a_warning_admits_the_pod_and_is_counted_once(metered: MeteredClus
     await metered.until_used(team, {"requests.cpu": "1"})
     rows = await refusals(metered, team)
     assert [(row["workload"], row["action"], row["reason"], row["count"]) for row in rows] == [
-        ("Pod/web", "Warn", OMITTED, 1)
+        ("Pod/web", "Warn", REASON, 1)
     ]
 
 
@@ -148,3 +149,19 @@ async def test_the_quota_of_a_shoots_binding_refuses_a_pod_inside(metered: Meter
     assert refused.status == 403
     assert mentions(refused.message, "failed quota:", "garden-trial/quota", "requests.cpu for: proxy")
     assert (await create(metered, pod("web", team))).status == 201
+
+
+async def test_an_earlier_server_sees_no_difference_but_an_annotation(metered: MeteredCluster) -> None:
+    """It would refuse an unknown field or metric, and ignores an unknown annotation."""
+    team = await metered.namespace({"pods": "10"})
+    await metered.start_meter()
+    await metered.enforce()
+    complete = pod("complete", team, resources={"requests": {"cpu": "1"}})
+    for obj in (complete, with_sidecar("omitting", team)):
+        assert (await create(metered, obj)).status == 201
+
+    claims = {claim["spec"].pop("objectRef")["name"]: claim for claim in await metered.api.items("QuotaClaim", team)}
+
+    assert claims["omitting"]["spec"] == claims["complete"]["spec"]
+    ours, theirs = (set(claims[name]["metadata"]["annotations"]) for name in ("omitting", "complete"))
+    assert ours ^ theirs == {OMITTED}
