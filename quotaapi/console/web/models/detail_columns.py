@@ -92,11 +92,7 @@ def _time_cell(today: date, row: Refusal) -> Cell:
 
 
 def _exceeded_cell(row: Refusal) -> Cell:
-    nouns = (
-        metric_title(cause.metric, before="budget" if cause.is_budget else "limit")
-        for cause in row.exceeded
-        if cause.metric
-    )
+    nouns = (cause.title for cause in row.exceeded if cause.metric)
     quotas = (cause.source for cause in row.exceeded if cause.quota or cause.metric)
     return Cell(", ".join(dict.fromkeys(nouns)) or "Various limits", note=", ".join(dict.fromkeys(quotas)))
 
