@@ -35,6 +35,9 @@ $FAILING) exit 1 ;;
 *node/w2*unschedulable*) echo "${CORDONED:-}" ;;
 *node/w2*Ready*) echo "${READY:-True}" ;;
 *node/*Ready*) echo True ;;
+*etcd-0*/scripts/restore) cat >received-0 && cp "${REPLACEMENT:-received-0}" snapshot.db ;;
+*etcd-1*/scripts/restore) cat >received-1 ;;
+*etcd-2*/scripts/restore) cat >received-2 ;;
 *"ls /backup") ls backup ;;
 *"cat /backup/"*) cat ".$6" ;;
 esac
@@ -53,7 +56,7 @@ class Script:
         done = subprocess.run(
             [self.shell, ROOT / "hack/restore-etcd", *arguments],
             cwd=self.folder,
-            env={"PATH": f"{self.folder}:{os.environ['PATH']}", **faults},
+            env={"PATH": f"{self.folder}:{os.environ['PATH']}", "TMPDIR": str(self.folder / "tmp"), **faults},
             capture_output=True,
             text=True,
             timeout=60,
@@ -61,6 +64,7 @@ class Script:
         )
         assert not self.has_called("validatingwebhookconfiguration")
         assert self.has_called("reader --replicas=1") == self.has_called("reader --replicas=0")
+        assert not list((self.folder / "tmp").iterdir())
         return done
 
     def has_called(self, arguments: str) -> bool:
@@ -78,6 +82,7 @@ def script(tmp_path: Path) -> Script:
     (tmp_path / "kubectl").chmod(0o755)
     (tmp_path / "snapshot.db").write_bytes(SNAPSHOT)
     (tmp_path / "backup").mkdir()
+    (tmp_path / "tmp").mkdir()
     return Script(tmp_path)
 
 
@@ -125,6 +130,15 @@ def test_every_call_names_the_context_that_was_printed(script: Script) -> None:
     first, *others = (script.folder / "calls").read_text().splitlines()
     assert first == "config current-context"
     assert [call for call in others if "--context=my hub " not in call] == []
+
+
+def test_every_member_gets_the_checked_data_even_if_the_file_is_replaced(script: Script) -> None:
+    (script.folder / "newer.db").write_bytes(b"newer" + hashlib.sha256(b"newer").digest())
+
+    assert script.run("snapshot.db", REPLACEMENT="newer.db").returncode == 0
+
+    assert (script.folder / "snapshot.db").read_bytes() != SNAPSHOT
+    assert [file.read_bytes() == SNAPSHOT for file in script.folder.glob("received-*")] == [True] * 3
 
 
 def test_an_empty_namespace_does_not_mean_the_default(script: Script) -> None:
