@@ -21,6 +21,7 @@ from quotaapi.apiserver.offload import shorten_switch_interval
 from quotaapi.apiserver.options.config import ConfigError
 from quotaapi.apiserver.options.config_file import ConfigFileError
 from quotaapi.cli.log_format import set_up_logging
+from quotaapi.cli.outdated_copy import note_etcd_in_use
 from quotaapi.cli.serve.flags import parse
 from quotaapi.cli.serve.startup_message import announce, warn_if_empty
 from quotaapi.controllers.manager import run_controllers, start_serving
@@ -70,6 +71,7 @@ async def _serve(config: QuotaConfig, clock: Callable[[], datetime]) -> None:
 async def _post_start(server: QuotaServer, port: int, *, new_store: bool) -> None:
     announce(server.config, port)
     await server.generic.storage.stack.reflector.filled.wait()
+    note_etcd_in_use(server.config.data_dir, server.config.etcd_servers)
     if new_store:
         _log.info("created a new store in %s", server.config.data_dir.resolve())
     else:
