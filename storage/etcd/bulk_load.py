@@ -16,6 +16,7 @@ the inconsistent revisions.
 import secrets
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
+from pathlib import PurePosixPath
 from typing import Final
 
 from apis.meta.storage.keys import INTERNAL
@@ -38,7 +39,7 @@ Together with _MAX_PUTS, it stays well below etcd's default limits of 128 operat
 
 
 class CannotLoad(Exception):
-    """The records can't be loaded, because the store isn't empty or another program is writing to it."""
+    """The records can't be loaded, because the store isn't empty, is inside another one, or is being written to."""
 
 
 async def load(store: EtcdStore, data: Iterable[Record], data_id: str) -> int:
@@ -48,6 +49,7 @@ async def load(store: EtcdStore, data: Iterable[Record], data_id: str) -> int:
     `data_id`, which stands for the same records in the same order. Raises CannotLoad,
     StorageError or TransactionError.
     """
+    await _require_no_outer_store(store)
     written = await _begin(store, data_id)
     for batch in _batches(islice(data, written, None)):
         txn_id = secrets.token_hex(8).encode()
@@ -64,6 +66,11 @@ async def load(store: EtcdStore, data: Iterable[Record], data_id: str) -> int:
     return revision
 
 
+async def is_unfinished(store: EtcdStore) -> bool:
+    """Returns whether a load is running or was interrupted. It works without a quorum. Raises Unavailable."""
+    return bool((await _range(store, {"key": _key(store, MARKER), "serializable": True})).get("kvs"))
+
+
 def _marker(data_id: str, written: int) -> bytes:
     return f"importing {data_id} {written}".encode()
 
@@ -71,6 +78,15 @@ def _marker(data_id: str, written: int) -> bytes:
 def _has_marker(store: EtcdStore, data_id: str, written: int) -> wire.Message:
     """Returns an etcd comparison that fails if another load has changed the marker."""
     return {"key": _key(store, MARKER), "target": "VALUE", "value": _text(_marker(data_id, written))}
+
+
+async def _require_no_outer_store(store: EtcdStore) -> None:
+    """Raises CannotLoad if the prefix is below another store's, which would take the new keys for its own."""
+    for outer in PurePosixPath(store.prefix.decode()).parents:
+        internal = f"{outer}/{INTERNAL}".encode()
+        query = {"key": _text(internal), "range_end": _text(wire.range_end(internal)), "limit": "1", "keys_only": True}
+        if (await _range(store, query)).get("kvs"):
+            raise CannotLoad(f"it is inside the store {outer}. Use a new etcd, or an --etcd-prefix outside {outer}/")
 
 
 async def _begin(store: EtcdStore, data_id: str) -> int:

@@ -208,6 +208,34 @@ async def test_a_store_with_data_is_left_alone(own_etcd_url: str, capsys) -> Non
     assert await run("import", SAMPLE, own_etcd_url, "--etcd-prefix=/other") == 0
 
 
+@pytest.mark.parametrize(("first", "second"), [("/a", "/a/new"), ("/a", "/a/b/new/"), ("/a/new", "/a")])
+async def test_an_import_never_nests_two_stores(own_etcd_url: str, capsys, first: str, second: str) -> None:
+    assert await run("import", SAMPLE, own_etcd_url, f"--etcd-prefix={first}") == 0
+    before = await dump_store(own_etcd_url)
+
+    assert await run("import", SAMPLE, own_etcd_url, f"--etcd-prefix={second}") == 2
+
+    assert mentions(capsys.readouterr().err, "--etcd-prefix")
+    assert await dump_store(own_etcd_url) == before
+    assert await run("import", SAMPLE, own_etcd_url, f"--etcd-prefix={first}-2") == 0
+
+
+async def test_an_import_loads_what_it_checked_even_if_the_file_changes(tmp_path: Path, own_etcd_url: str) -> None:
+    file = tmp_path / "export.jsonl"
+    records = exported_records(SAMPLE.parent)
+    file.write_bytes(export_of(records))
+
+    async def import_after_a_change(*arguments) -> int:
+        file.write_bytes(export_of(records[:1]))
+        return await stores.import_store(*arguments)
+
+    with patch.object(transfer, "import_store", import_after_a_change):
+        assert await run("import", file, own_etcd_url) == 0
+
+    assert await run("export", file, own_etcd_url) == 0
+    assert file.read_bytes() == export_of(records)
+
+
 async def test_an_outage_during_the_verification_is_not_reported_as_a_failed_import(own_etcd_url: str) -> None:
     with patch.object(transfer, "verify_whole_store", side_effect=Unavailable("etcd is down")):
         assert await run("import", SAMPLE, own_etcd_url) == 1
@@ -256,6 +284,26 @@ async def test_an_interrupted_import_is_unreadable_until_it_is_run_again(tmp_pat
     assert first.mod_revision <= interrupted_at, "the first record was written again"
     assert await run("export", tmp_path / "again.jsonl", own_etcd_url) == 0
     assert (tmp_path / "again.jsonl").read_bytes() == file.read_bytes()
+
+
+async def test_a_backup_of_an_unfinished_import_replaces_nothing(tmp_path: Path, own_etcd_url: str, capsys) -> None:
+    def interrupted() -> Iterator[Record]:
+        yield from (Record(object_key("quotas", "team", f"q{number}"), 0, 0, b"{}") for number in range(150))
+        raise InterruptedError
+
+    async with open_backend([own_etcd_url]) as store:
+        store_id = await store.create_id()
+        with pytest.raises(InterruptedError):
+            await bulk_load.load(store, interrupted(), "some data")
+    folder = tmp_path / "backups"
+    folder.mkdir()
+    good = folder / f"quotaapi-20000101T000000Z-{store_id}.db"
+    good.write_bytes(b"good")
+
+    for path, *flags in ((good,), (folder, "--keep=1"), (folder / "new.db",)):
+        assert await run("backup", path, own_etcd_url, *flags) == 1
+        assert mentions(capsys.readouterr().err, "import")
+        assert {file: file.read_bytes() for file in folder.iterdir()} == {good: b"good"}
 
 
 def run_script(script: str, folder: Path) -> subprocess.CompletedProcess[bytes]:
