@@ -3,7 +3,7 @@
 When that happens, etcd raises the NOSPACE alarm and refuses writes from all clients until space has been freed
 and the alarm cleared (`space_recovery.py`). Reads and watches keep working.
 
-etcd's only other alarm, CORRUPT, has the same effect. Only an administrator can deal with it, so it is just logged.
+etcd's only other alarm, CORRUPT, has the same effect. Only an administrator can deal with it, so it is just reported.
 """
 
 import asyncio
@@ -54,6 +54,7 @@ class SpaceAlarm:
         self._warned_at = 0.0
         self._corruption_logged_at = -math.inf
         self.full = False
+        self.is_corrupt = False
         self.database_bytes = 0
         """The size of etcd's database file, or 0 if it isn't known yet."""
         self.used_bytes = 0
@@ -96,7 +97,8 @@ class SpaceAlarm:
         self.database_bytes = wire.number(status, "dbSize")
         self.used_bytes = wire.number(status, "dbSizeInUse")
         self.limit_bytes = wire.number(status, "dbSizeQuota") or self.limit_bytes
-        if has_alarm(status, CORRUPT):
+        self.is_corrupt = has_alarm(status, CORRUPT)
+        if self.is_corrupt:
             self.log_corruption()
         if has_alarm(status):
             self.raised()

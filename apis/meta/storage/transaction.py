@@ -9,6 +9,7 @@ was based on. Its writes update the objects, and also the ledgers.
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field
+from typing import Final
 
 from apis.meta.encoding import codec
 from apis.meta.storage.bases import without_base
@@ -123,6 +124,9 @@ class NoSpace(Unavailable):
 
 class Corrupt(Unavailable):
     """The store has found its data to be corrupt, and accepts no writes. Nothing was written."""
+
+    CAUSE: Final = "EtcdCorrupt"
+    """The `reason` in the `details.causes` of a refused dry run. `quotaapi doctor` uses it to recognize this error."""
 
 
 class OutcomeUnknown(TransactionError):

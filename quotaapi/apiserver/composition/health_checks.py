@@ -63,9 +63,12 @@ def health_checks(
     def etcd_space() -> str:
         return "etcd's database is full and accepts no writes" if space.full else ""
 
+    def etcd_corruption() -> str:
+        return "etcd has raised the alarm CORRUPT and accepts no writes" if space.is_corrupt else ""
+
     return {
         "livez": {"ping": alive},
         "readyz": {"ping": alive, "etcd": etcd.check, "watch-cache": watch_cache, **cluster, "shutdown": shutdown},
-        # "etcd-space" is not in /readyz, since reads still work with a full etcd.
-        "healthz": {"ping": alive, "etcd": etcd.check, "etcd-space": etcd_space},
+        # etcd's alarms are not in /readyz, since reads still work.
+        "healthz": {"ping": alive, "etcd": etcd.check, "etcd-space": etcd_space, "etcd-corruption": etcd_corruption},
     }

@@ -37,6 +37,7 @@ from apis.meta.api_group import ApiGroup
 from apis.meta.clock import utc_now
 from apis.meta.resource import Resource
 from apis.meta.storage.keys import object_key
+from apis.meta.storage.transaction import Corrupt
 from quotaapi.apiserver.composition.collectors import EtcdCollector, ServerCollector, TlsCollector, WatchCacheCollector
 from quotaapi.apiserver.composition.configuration_sources import Sources, build_sources
 from quotaapi.apiserver.composition.health_checks import EtcdHealthCheck, health_checks
@@ -50,6 +51,7 @@ from quotaapi.apiserver.endpoints.documents import aggregated_discovery, discove
 from quotaapi.apiserver.endpoints.documents.health import Health
 from quotaapi.apiserver.endpoints.handlers.mutations import Mutations
 from quotaapi.apiserver.endpoints.handlers.verbs import Api, Verb
+from quotaapi.apiserver.endpoints.request import query
 from quotaapi.apiserver.endpoints.request.exchange import Exchange, Handler
 from quotaapi.apiserver.endpoints.request.request_info import RequestInfo
 from quotaapi.apiserver.endpoints.routes import dispatcher
@@ -189,7 +191,12 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     core_group = core.nothing if config.delegated else core.finder(access.authorizer)
     filters = _filters(server, implementation, health, request_metrics)
     endpoints = _once_started(dispatcher(api, pages, core_group), server, startup_check)
-    return build_handler_chain(filters, _with_settled_clock(endpoints, server))
+    return build_handler_chain(filters, _with_settled_clock(_with_honest_dry_runs(endpoints, server), server))
+
+
+def _startup_fault(server: Server, implementation: Implementation) -> str:
+    """Returns the reason why the server can't serve its store yet, or an empty string."""
+    return implementation.startup_check() or (server.adoption.check() if server.adoption else "")
 
 
 def _checks(server: Server, startup_check: Callable[[], str]) -> Mapping[str, Callable[[], str]]:
@@ -214,6 +221,18 @@ def _once_started(inner: Handler, server: Server, startup_check: Callable[[], st
                 raise read_error(WrongStore(fault))
             cause = server.storage.stack.reflector.fault or server.etcd_health.check()
             raise errors.service_unavailable(cause or reason, 1)
+        return await inner(exchange)
+
+    return handle
+
+
+def _with_honest_dry_runs(inner: Handler, server: Server) -> Handler:
+    """Wraps a handler so that dry runs fail like real changes while etcd is corrupt. `quotaapi doctor` sends one."""
+    alarms = server.storage.store.space_alarm
+
+    async def handle(exchange: Exchange) -> web.StreamResponse:
+        if alarms.is_corrupt and exchange.info.mutating and "dryRun" in query.parse(exchange.info.query):
+            raise read_error(Corrupt())
         return await inner(exchange)
 
     return handle

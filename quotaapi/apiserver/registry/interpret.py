@@ -45,15 +45,18 @@ def read_error(error: LowerError) -> StatusError:
             # The record's key is only logged: the client may not be allowed to see it.
             return errors.service_unavailable(UNREADABLE, RETRY_SECONDS)
         case WrongStore():
-            message = "the server's data is missing, and an administrator must restore it"
-            details = {"causes": [{"reason": WrongStore.CAUSE, "message": message}]}
-            return StatusError(503, "ServiceUnavailable", message, details=details, retry_after_seconds=RETRY_SECONDS)
+            return _unavailable(WrongStore.CAUSE, "the server's data is missing, and an administrator must restore it")
         case Corrupt():
-            return errors.service_unavailable(_CORRUPT, RETRY_SECONDS)
+            return _unavailable(Corrupt.CAUSE, _CORRUPT)
         case Unavailable():
             return errors.service_unavailable("the server's storage cannot be reached", RETRY_SECONDS)
         case _:
             return errors.internal_error(f"unexpected storage error: {error}")
+
+
+def _unavailable(cause: str, message: str) -> StatusError:
+    details = {"causes": [{"reason": cause, "message": message}]}
+    return StatusError(503, "ServiceUnavailable", message, details=details, retry_after_seconds=RETRY_SECONDS)
 
 
 def write_error(error: LowerError, resource: Resource, verb: str, name: str) -> StatusError:

@@ -8,6 +8,8 @@ from pathlib import Path
 import pytest
 
 from apis.meta.values import Object
+from storage.etcd.embedded import running_endpoint
+from tests.helpers.etcd.filling import set_alarm
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster
@@ -117,3 +119,7 @@ def test_what_a_shoot_owns_survives_a_restart_without_the_etcd_flag(cluster, etc
     quotaapi(cluster, *fresh.register)
     with fresh.serving():
         fresh.wait_until_working()
+
+        # The doctor has no pod to ask about this server's etcd either.
+        asyncio.run(set_alarm(running_endpoint(tmp_path / "fresh" / "etcd") or "", "ACTIVATE"))
+        cluster.wait(lambda: (report := fresh.doctor()).returncode == 1 and mentions(report.stdout, "CORRUPT"))

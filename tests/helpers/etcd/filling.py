@@ -7,6 +7,8 @@ from contextlib import suppress
 import aiohttp
 
 from apis.meta.encoding import codec
+from storage.etcd import wire
+from storage.etcd.client import Client
 
 KEY = "/registry/garden.sapcloud.io/quotas/garden-trial"
 _AT_ONCE = 100
@@ -54,3 +56,14 @@ async def compact(etcd_url: str, revision: int = 0) -> None:
         newest = await call(etcd_url, "kv/range", {"key": "AA=="})
         revision = newest["header"]["revision"]  # type: ignore[call-overload]  # an object inside
     await call(etcd_url, "kv/compaction", {"revision": revision, "physical": True})
+
+
+async def set_alarm(endpoint: str, action: str, alarm: str = "CORRUPT") -> None:
+    """Raises (`ACTIVATE`) or clears (`DEACTIVATE`) an alarm in an etcd with one member."""
+    client = Client([endpoint])
+    try:
+        (member,) = (await client.read("/cluster/member/list", b"{}"))["members"]
+        request = {"action": action, "memberID": member["ID"], "alarm": alarm}
+        await client.call("/maintenance/alarm", wire.encode(request))
+    finally:
+        await client.close()

@@ -13,6 +13,7 @@ from quotaapi.cli.doctor.findings import Severity
 from quotaapi.cli.doctor.state import (
     CACHE_CHECK,
     CLUSTER_CHECK,
+    CORRUPTION_CHECK,
     ETCD,
     ETCD_CHECK,
     METER,
@@ -64,6 +65,8 @@ OUTAGES: dict[str, tuple[Object, list[str]]] = {
     "no quorum": (with_pods(pod(ETCD, 0, {}), pod(ETCD, 1, CRASHED)) | NO_API, ["etcd is down", "last words"]),
     "etcd unreachable": ({"health": {ETCD_CHECK: False, STORE_CHECK: False}} | NO_API, ["reach etcd"]),
     "etcd full": ({"health": {SPACE_CHECK: False}}, ["full"]),
+    "etcd corrupt": ({"health": {CORRUPTION_CHECK: False}}, ["CORRUPT", "Export", "docs/tasks/etcd.md"]),
+    "start with a corrupt etcd": (starting({STARTUP_CHECK: False, CORRUPTION_CHECK: False}), ["CORRUPT"]),
     "lost data": (
         with_pods(pod(SERVERS, 0, {})) | {"health": {STORE_CHECK: False}} | NO_API,
         ["4711", "docs/tasks/backup.md"],
