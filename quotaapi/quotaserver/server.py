@@ -22,7 +22,7 @@ from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
 from admission.quota.model.view_cache import ViewCache
 from admission.shoots.reviewer import ShootReviewer
-from apis.garden.v1beta1.register import APPLIED_QUOTA, DIVISIBLE_QUOTA, QUOTA_REVIEW, SHOOT, api_group
+from apis.garden.v1beta1.register import APPLIED_QUOTA, DIVISIBLE_QUOTA, QUOTA_CLAIM, QUOTA_REVIEW, SHOOT, api_group
 from apis.meta import metrics
 from quotaapi.apiserver.composition import lifecycle
 from quotaapi.apiserver.composition.server import Implementation, Server
@@ -155,6 +155,7 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         rests={**{plural: Store(options) for plural, options in clients.items()}, **computed},
         post_start=partial(post_start, parts),
         startup_check=startup.check,
+        ends_with_owner=(QUOTA_CLAIM.plural,),
         subresources=_subresources(server, sources),
         tables=tables(server.group, reader, transactor, server.clock),
         admission=partial(_run_admission, evaluator, recorder, sources.workloads),

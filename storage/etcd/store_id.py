@@ -20,6 +20,9 @@ from storage.interface import WrongStore
 
 STORE_ID_KEY: Final = INTERNAL + "store"
 
+CLUSTER_FIELD: Final = "cluster"
+"""The optional field beside the ID that identifies the Kubernetes cluster in which the store was last served."""
+
 _WAIT_SECONDS: Final = 10.0
 """How long a read waits for `StoreIdCheck.expect` after `StoreIdCheck.suspend`."""
 

@@ -31,7 +31,6 @@ from quotaapi.apiserver.composition.secure_serving import (
 )
 from quotaapi.apiserver.composition.server import Implementation, Server, build, build_handler
 from quotaapi.apiserver.composition.storage_backend import Storage, build_storage
-from quotaapi.apiserver.composition.store_id_keeper import StoreIdKeeper
 from quotaapi.apiserver.options.config import Config
 from quotaapi.https.listener import Listener
 from storage.etcd.compaction import EarlyCompaction
@@ -119,9 +118,8 @@ def _start_background(
     storage = server.storage
     serving = server.serving
     sources = server.sources
-    cluster = serving.delegated.client if serving.delegated else None
     running = {
-        "store ID": StoreIdKeeper(storage, cluster, server.config.store_id_namespace).run(),
+        "store ID": server.store_id.run(),
         "clock": _keep_time(server, implementation),
         "group commit": storage.group_commit.run(),
         "reflector": storage.stack.reflector.run(),
@@ -132,6 +130,8 @@ def _start_background(
         "certificates": keep_reloading(serving.reload),
         **{name: run() for name, run in {**serving.access.running, **sources.running}.items()},
     }
+    if server.adoption is not None:
+        running["store adoption"] = server.adoption.run(implementation.ends_with_owner)
     if storage.certificate is not None:
         running["etcd certificate"] = keep_reloading(storage.certificate.reload)
     if etcd is not None:

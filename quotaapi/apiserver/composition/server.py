@@ -45,6 +45,8 @@ from quotaapi.apiserver.composition.recorders import Recorders, build_recorders
 from quotaapi.apiserver.composition.registry import Registry, build_registry
 from quotaapi.apiserver.composition.secure_serving import ClusterTasks, SecureServing, build_secure_serving
 from quotaapi.apiserver.composition.storage_backend import Storage
+from quotaapi.apiserver.composition.store_adoption import StoreAdoption
+from quotaapi.apiserver.composition.store_id_keeper import StoreIdKeeper
 from quotaapi.apiserver.endpoints import metrics
 from quotaapi.apiserver.endpoints.builtin_apis import core
 from quotaapi.apiserver.endpoints.documents import aggregated_discovery, discovery, openapi
@@ -67,7 +69,7 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants
 from quotaapi.https.connection import mark_authenticated
 from quotaapi.https.listener import WebHandler
-from storage.interface import WrongStore
+from storage.interface import UnreadableRecord, WrongStore
 
 _log = logging.getLogger(__name__)
 
@@ -92,6 +94,9 @@ class Server:
     """Runs the changes that controllers make."""
     watches: OpenWatches
     etcd_health: EtcdHealthCheck
+    store_id: StoreIdKeeper
+    adoption: StoreAdoption | None
+    """None for a stand-alone server, which doesn't look for owners outside its API group."""
     event_loop: EventLoopMonitor = field(default_factory=EventLoopMonitor)
     shutting_down: asyncio.Event = field(default_factory=asyncio.Event)
 
@@ -114,6 +119,8 @@ class Implementation:
     * `routine_subresources` names the subresources whose successful updates are too frequent to log.
     * `startup_check` returns the reason why the group can't be served yet, or an empty string. Until then, the
       server is live but not ready, refuses requests for resources, and leaves out `slow_metrics`.
+    * `ends_with_owner` names the resources whose objects are meant to be deleted if their owners are left behind in
+      another cluster.
     """
 
     rests: Mapping[str, Rest]
@@ -127,6 +134,7 @@ class Implementation:
     newest_time: Callable[[], datetime | None] = lambda: None
     routine_subresources: Sequence[str] = ("status",)
     startup_check: Callable[[], str] = str
+    ends_with_owner: Sequence[str] = ()
 
 
 async def build(
@@ -149,6 +157,9 @@ async def build(
         clock = serving.delegated.clock
     sources = build_sources(config, group.resources, storage.stack.reader, serving.delegated, cluster_tasks)
     registry = build_registry(config, group.resources, storage.stack, at_exit, clock)
+    cluster = serving.delegated.client if serving.delegated else None
+    store_id = StoreIdKeeper(storage, cluster, config.store_id_namespace)
+    controller_writes = Mutations(tasks)
     return Server(
         config=config,
         group=group,
@@ -159,12 +170,14 @@ async def build(
         registry=registry,
         recorders=recorders,
         mutations=Mutations(tasks),
-        controller_writes=Mutations(tasks),
+        controller_writes=controller_writes,
         watches=OpenWatches(
             random.Random(),  # noqa: S311 -- spreads times, keeps no secret
             min_request_timeout_seconds=config.min_request_timeout_seconds,
         ),
         etcd_health=EtcdHealthCheck(storage.store),
+        store_id=store_id,
+        adoption=StoreAdoption(storage, group, store_id, sources.namespaces, controller_writes) if cluster else None,
     )
 
 
@@ -172,11 +185,12 @@ def build_handler(server: Server, implementation: Implementation) -> WebHandler:
     """Returns the server's top-level request handler, which consists of the endpoints wrapped in the filter chain."""
     config = server.config
     access = server.serving.access
-    startup_check = implementation.startup_check
+    startup_check = partial(_startup_fault, server, implementation)
     groups = health_checks(server.storage, server.etcd_health, _checks(server, startup_check), server.shutting_down)
     health = Health(groups, lambda why: _log.warning("%s", why))
     collectors = _collectors(server, health)
-    metrics_page = metrics.page(collectors, lambda: () if startup_check() else implementation.slow_metrics())
+    is_starting = implementation.startup_check
+    metrics_page = metrics.page(collectors, lambda: () if is_starting() else implementation.slow_metrics())
     pages = _pages(server.group, health, metrics_page)
     request_metrics = RequestMetrics(server.group, (*health.paths, *pages))
     for collector in (request_metrics, *implementation.collectors):
@@ -208,7 +222,7 @@ def _checks(server: Server, startup_check: Callable[[], str]) -> Mapping[str, Ca
         checks["kube-apiserver"] = lambda: cluster.health.check() or (cluster.clock.check() if loaded.is_set() else "")
     if server.config.store_id_namespace:
         checks["store"] = lambda: server.storage.store.id_check.fault
-    checks["startup"] = lambda: startup_check() if loaded.is_set() else ""
+    checks["startup"] = lambda: startup_check() if server.storage.stack.reflector.synced else ""
     return checks
 
 
@@ -219,7 +233,10 @@ def _once_started(inner: Handler, server: Server, startup_check: Callable[[], st
         if exchange.info.resource and (reason := startup_check()):
             if fault := server.storage.store.id_check.fault:
                 raise read_error(WrongStore(fault))
-            cause = server.storage.stack.reflector.fault or server.etcd_health.check()
+            reflector = server.storage.stack.reflector
+            if reflector.fault and reflector.filled.is_set():
+                raise read_error(UnreadableRecord(reflector.fault))
+            cause = reflector.fault or server.etcd_health.check()
             raise errors.service_unavailable(cause or reason, 1)
         return await inner(exchange)
 

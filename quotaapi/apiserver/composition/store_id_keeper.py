@@ -37,6 +37,8 @@ _log = logging.getLogger(__name__)
 
 CONFIG_MAP: Final = "quotaapi-store"
 _POLL_SECONDS: Final = 3.0
+_RECORDS_CLUSTER: Final = "quota.garden.sapcloud.io/store-records-cluster"
+"""Marks a ConfigMap whose writer also records the cluster in the store (`store_adoption`)."""
 
 
 class StoreIdKeeper:
@@ -52,6 +54,11 @@ class StoreIdKeeper:
         """The ID in the ConfigMap. It is empty if there is none, and None until the first read."""
         self._last_id = ""
         """The last ID that was in the ConfigMap, even if that has been deleted since."""
+        self.inherited_id = ""
+        """The ID of the store that an earlier release has served in this cluster, without recording that in the store.
+
+        A ConfigMap from this release proves no such thing, because it is also written for a store that has just moved.
+        """
         if self._client:
             self._store.id_check.suspend()
 
@@ -86,6 +93,8 @@ class StoreIdKeeper:
             config_map = {}
         remembered = text_at(config_map, "data", "id")
         self._last_id = remembered or self._last_id
+        is_marked = text_at(config_map, "metadata", "annotations", _RECORDS_CLUSTER)
+        self.inherited_id = "" if is_marked else remembered
         if await self._needs_correction(config_map):
             _log.warning("correcting the ConfigMap %s, which names the store %s", CONFIG_MAP, remembered)
             await self._record(client, self._store.id_check.expected, config_map)
@@ -117,7 +126,7 @@ class StoreIdKeeper:
 
     async def _record(self, client: "KubeClient", store_id: str, old: Object) -> None:
         """Writes an ID to the ConfigMap. `old` is the ConfigMap as it was last read, or empty if it didn't exist."""
-        metadata = {"name": CONFIG_MAP}
+        metadata: Object = {"name": CONFIG_MAP, "annotations": {_RECORDS_CLUSTER: "true"}}
         data = {"id": store_id, "replaces": "" if self._last_id == store_id else self._last_id}
         # RBAC can restrict server-side apply to one name, unlike a POST. Each store is its own field manager, so a
         # create fails with a conflict if a server with another store was first.

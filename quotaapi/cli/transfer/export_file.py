@@ -65,10 +65,10 @@ class ExportWriter:
         self._file.write(line + b"\n")
 
 
-def check_export(file: IO[bytes], visit: Callable[[Record], None] = lambda _record: None) -> Summary:
+def check_export(file: IO[bytes], keep: Callable[[bytes], object] = lambda _line: None) -> Summary:
     """Validates a whole export, including its checksum, and returns its summary. Raises InvalidExport.
 
-    It reads from the file's current position, so the file may be a pipe. It passes each record to `visit`.
+    It reads from the file's current position, so the file may be a pipe. It passes each record's line to `keep`.
     """
     digest = hashlib.sha256()
     lines = _lines(file)
@@ -91,12 +91,12 @@ def check_export(file: IO[bytes], visit: Callable[[Record], None] = lambda _reco
             raise _damaged(f"line {number} is repeated or out of order")
         previous_key = record.key
         digest.update(line)
-        visit(record)
+        keep(line)
     raise _damaged("its last line is missing, so the export or the copy didn't finish")
 
 
 def read_records(file: IO[bytes]) -> Iterator[Record]:
-    """Yields the records of an export that has passed `check_export`. Their revisions are 0."""
+    """Yields the records of an export that has passed `check_export`, or of the lines it kept. Revisions are 0."""
     file.seek(0)
     for number, _, fields in _lines(file):
         if "key" in fields:

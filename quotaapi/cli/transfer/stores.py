@@ -14,10 +14,10 @@ from quotaapi import __version__
 from quotaapi.cli.transfer.export_file import ExportWriter, Summary, read_records
 from quotaapi.controllers.metering.backdating import IMPORTED, SERVED
 from quotaapi.controllers.runtime import leader_election
-from storage.etcd import bulk_load
+from storage.etcd import bulk_load, wire
 from storage.etcd.compaction import postpone_compaction
 from storage.etcd.store import EtcdStore
-from storage.etcd.store_id import STORE_ID_KEY
+from storage.etcd.store_id import CLUSTER_FIELD, STORE_ID_KEY
 from storage.paging import read_pages
 
 _POSTPONE_EVERY_SECONDS: Final = 10
@@ -69,13 +69,23 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
 
     The file must have passed `check_export`. Raises CannotLoad, StorageError and TransactionError.
     """
-    _, found = await store.read([leader_election.KEY])
+    _, found = await store.read([leader_election.KEY, STORE_ID_KEY])
     if found[leader_election.KEY].record is not None:
         raise bulk_load.CannotLoad("a server is using it. Stop all servers, and try again")
     # An interrupted load resumes by counting records, and another release might write them in another order.
     data_id = f"{summary.sha256} with {__version__}"
     records = chain(read_records(file), [Record(SERVED, 0, 0, IMPORTED)])
-    return await bulk_load.load(store, _in_import_order(records), data_id)
+    return await bulk_load.load(store, _in_import_order(_with_id(records, found[STORE_ID_KEY].record)), data_id)
+
+
+def _with_id(records: Iterable[Record], stored: Record | None) -> Iterator[Record]:
+    """Yields all records. If they have no ID, the empty store keeps its own, but not the cluster that it names."""
+    has_id = False
+    for record in records:
+        has_id = has_id or record.key == STORE_ID_KEY
+        yield record
+    if stored is not None and not has_id:
+        yield Record(STORE_ID_KEY, 0, 0, wire.encode(stored.object() | {CLUSTER_FIELD: "unknown"}))
 
 
 def _in_import_order(records: Iterable[Record]) -> Iterator[Record]:

@@ -3,7 +3,6 @@
 import asyncio
 import gzip
 import os
-import shutil
 import subprocess
 import sys
 from collections.abc import Callable, Iterable, Iterator
@@ -17,10 +16,9 @@ from unittest.mock import patch
 import aiohttp
 import pytest
 
-from apis.garden.storage_keys import LEDGERS, object_key, parse_object_key, resource_prefix
-from apis.meta.storage.record import Header, Record, encode_body
+from apis.garden.storage_keys import LEDGERS, object_key
+from apis.meta.storage.record import Header, Record
 from apis.meta.storage.transaction import Unavailable
-from apis.meta.unstructured import owners_of
 from quotaapi.__main__ import main
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.cli.demo.server import serve_demo
@@ -36,7 +34,7 @@ from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
 from tests.helpers.etcd.backend import open_backend
 from tests.helpers.etcd.inspection import assert_exact, current_revision
-from tests.helpers.etcd.samples import NOW, dump_store, exported_records, read_answers, sample_folders
+from tests.helpers.etcd.samples import dump_store, exported_records, read_answers, sample_folders
 from tests.helpers.etcd.stacks import etcd_stack
 from tests.helpers.facts import mentions
 from tests.helpers.server.process import ROOT, ServerProcess
@@ -131,47 +129,6 @@ async def test_a_damaged_file_changes_nothing(tmp_path: Path, own_etcd_url: str)
 
     assert await run("import", SAMPLE, own_etcd_url, "--check-only") == 0
     assert await dump_store(own_etcd_url) == b""
-
-
-def with_owners(record: Record, owners: list[tuple[str, str]]) -> Record:
-    """Gives a record's object an owner of each API version and kind, whose name tries to forge a line of output."""
-    obj = record.object()
-    obj["metadata"]["ownerReferences"] = [
-        {"apiVersion": version, "kind": kind, "name": "a\nb", "uid": f"uid-of-{kind}"} for version, kind in owners
-    ]
-    return Record(record.key, 0, 0, encode_body(obj), record.header)
-
-
-@pytest.mark.parametrize("flags", [(), ("--check-only",)])
-async def test_an_import_names_the_objects_whose_owners_are_not_in_the_file(
-    tmp_path: Path, own_etcd_url: str, capsys, flags: tuple[str, ...]
-) -> None:
-    our_quota = ("garden.sapcloud.io/v1beta1", "Quota")
-    owners = {
-        object_key("cloudprofiles", "", "aws"): [("v1", "Namespace")],
-        object_key("quotas", "garden-trial", "trial"): [our_quota, ("example.com/v1", "Quota")],
-        object_key("shoots", "garden-dev", "shoot"): [("v1", "ConfigMap"), ("apps/v1", "Deployment")],
-        object_key("shoots", "garden-dev", "trial"): [our_quota],
-    }
-    records = exported_records(SAMPLE.parent)
-    file = tmp_path / "owned.jsonl"
-    file.write_bytes(
-        export_of(with_owners(record, owners[record.key]) if record.key in owners else record for record in records)
-    )
-
-    assert await run("import", file, own_etcd_url, *flags) == 0
-
-    warning, *objects = capsys.readouterr().err.splitlines()
-    assert mentions(warning, "docs/tasks/backup.md")
-    assert [line.split()[:2] for line in objects] == [
-        ["CloudProfile", "aws"],
-        ["Quota", "garden-trial/trial"],
-        ["Shoot", "garden-dev/shoot"],
-    ]
-    assert mentions(objects[-1], "ConfigMap", "Deployment")
-
-    assert await run("import", SAMPLE, own_etcd_url, "--etcd-prefix=/other", *flags) == 0
-    assert capsys.readouterr().err == ""
 
 
 @pytest.mark.parametrize("is_too_slow", [False, True])
@@ -328,28 +285,3 @@ def test_the_guides_commands_and_pipes_preserve_the_data(tmp_path: Path) -> None
     """
 
     assert run_script(script, tmp_path).stdout == export_of(exported_records(SAMPLE.parent))
-
-
-@pytest.mark.slow
-@pytest.mark.skipif(not (shutil.which("kubectl") and shutil.which("jq")), reason="kubectl or jq is missing")
-def test_the_guide_removes_the_owners_of_every_kind_except_claims(tmp_path: Path) -> None:
-    guide = "docs/tasks/backup.md"
-    claim = object_key("quotaclaims", "vision", "train")
-    records = exported_records(SAMPLE.parent)
-    exempt = (resource_prefix("quotaclaims"), resource_prefix("quotausages"))
-    owned = {record.key for record in records if parse_object_key(record.key) and not record.key.startswith(exempt)}
-    owned.add(claim)
-    (tmp_path / "owned.jsonl").write_bytes(
-        export_of(with_owners(record, [("v1", "ConfigMap")]) if record.key in owned else record for record in records)
-    )
-    run_script("quotaapi import owned.jsonl && quotaapi backup snapshot.db", tmp_path)
-
-    found = run_script(example(guide, "find-owned").replace("SNAPSHOT", "snapshot.db"), tmp_path)
-    assert found.stderr.count(b"ConfigMap") == len(owned)
-    with ServerProcess(tmp_path / "owners.data", program=SetClock(tmp_path / "clock", NOW).program()):
-        run_script(example(guide, "remove-owners"), tmp_path)
-    run_script(example(guide, "save-disowned"), tmp_path)
-
-    saved = list(read_records(BytesIO((tmp_path / "without-owners.jsonl").read_bytes())))
-    assert owned <= {record.key for record in saved}
-    assert [record.key for record in saved if owners_of(record.object())] == [claim]
