@@ -1,6 +1,6 @@
 """Prepares a new or updated object for storage. Some steps run before mutating admission, and some after it.
 
-    before_admission:  schema defaults -> type check
+    before_admission:  empty fields -> schema defaults -> type check
     mutating admission
     after_admission:   the kind's defaults -> schema defaults -> generation -> validation -> managedFields
 
@@ -10,12 +10,14 @@ schema validation run a second time only if admission has changed something othe
 None of these functions touch shared state, so they can run in a thread.
 """
 
+from itertools import islice
+
 from admission.attributes import WriteAttributes
 from apis.meta.encoding import codec
-from apis.meta.field_errors import ErrorType, FieldError
+from apis.meta.field_errors import MAX_ERRORS, ErrorType, FieldError
 from apis.meta.resource import Resource
 from apis.meta.values import Object, valueclass
-from quotaapi.apiserver.registry import metadata, object_validation
+from quotaapi.apiserver.registry import empty_fields, metadata, object_validation
 
 STATUS = "status"
 
@@ -32,10 +34,14 @@ class SchemaFindings:
     content: bytes
 
 
-def before_admission(attributes: WriteAttributes) -> SchemaFindings:
-    """Fills in the schema's defaults before mutating admission. Raises a 422 error if a field has the wrong type."""
+def before_admission(attributes: WriteAttributes, applied: Object | None = None) -> SchemaFindings:
+    """Fills in the schema's defaults before mutating admission. `applied` is a server-side apply's configuration.
+
+    Raises a StatusError if a field has the wrong type, or must not be empty.
+    """
     resource = attributes.resource
     new = attributes.obj
+    empty_fields.check(attributes, applied)
     resource.schema.default(new)
     return SchemaFindings(object_validation.check_types(resource, new, attributes.old), _content(new))
 
@@ -65,6 +71,8 @@ def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> No
         defaulted=attributes.defaulted,
         left_to_defaults=attributes.left_to_defaults,
     )
+    if old is not None and (lost := list(islice(resource.lost_values(new, old), MAX_ERRORS))):
+        raise attributes.invalid(*lost)
     attributes.warnings.extend(resource.warnings(new, old))
     old_metadata = None if old is None else old["metadata"]
     attributes.warnings.extend(metadata.finalizer_warnings(new["metadata"], old_metadata))

@@ -36,7 +36,7 @@ fast.
 # References
 
 
-def quota_reference(doc: str = "", *, immutable: bool = True) -> Struct:
+def quota_reference(doc: str = "", *, immutable: bool = True, instead_of_null: str = "") -> Struct:
     """Returns the schema of a reference to a quota, such as `spec.quotaRef`."""
     return Struct(
         doc=doc,
@@ -46,6 +46,7 @@ def quota_reference(doc: str = "", *, immutable: bool = True) -> Struct:
         },
         required=("namespace", "name"),
         immutable=immutable,
+        instead_of_null=instead_of_null,
     )
 
 
@@ -63,14 +64,16 @@ def reference_namespace(reference: object, namespace: str) -> None:
 
 # Metrics
 
+NO_LIMITS_ADVICE = "list the metrics, or use {} to leave them all unlimited"
 
-def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS) -> MapOf:
+
+def metric_quantities(doc: str, *, minimum: str = "0", most: int = MAX_METRICS, instead_of_null: str = "") -> MapOf:
     """Returns the schema of a map from metric names to quantities."""
     value = QuantityText(
         minimum=minimum,
         instead_of_null="null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited",
     )
-    return MapOf(doc=doc, values=value, max_properties=most, key_hint=_field_hint)
+    return MapOf(doc=doc, values=value, max_properties=most, key_hint=_field_hint, instead_of_null=instead_of_null)
 
 
 def metric_name_errors(

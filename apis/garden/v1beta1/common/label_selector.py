@@ -1,5 +1,6 @@
 """The schema and validation of a metav1.LabelSelector in a stored object."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
@@ -13,6 +14,8 @@ from apis.meta.unstructured import dict_at, list_at, text_at
 MAX_SELECTOR_BYTES: Final = 8 * 1024
 
 _NEEDS_VALUES: Final = {"In": True, "NotIn": True, "Exists": False, "DoesNotExist": False}
+
+LABEL_VALUE: Final = String(instead_of_null="null is not a valid label value: give the label a value, or omit it")
 
 
 def label_selector(doc: str) -> Struct:
@@ -29,9 +32,18 @@ def label_selector(doc: str) -> Struct:
     return Struct(
         doc=doc,
         fields={
-            "matchLabels": MapOf(doc="Labels that must all have these values.", values=String()),
-            "matchExpressions": ListOf(doc="Requirements that must all be met.", items=requirement),
+            "matchLabels": MapOf(
+                doc="Labels that must all have these values.",
+                values=LABEL_VALUE,
+                instead_of_null="add a label, or omit the field",
+            ),
+            "matchExpressions": ListOf(
+                doc="Requirements that must all be met.",
+                items=requirement,
+                instead_of_null="add a requirement, or omit the field",
+            ),
         },
+        instead_of_null="add matchLabels, or use {} to select all namespaces",
         # Unknown fields are refused rather than dropped, because `{team: blue}` would otherwise select
         # everything.
         preserve_unknown=True,
@@ -40,6 +52,16 @@ def label_selector(doc: str) -> Struct:
         # wants.
         atomic=True,
     )
+
+
+def removed_labels(new: object, old: object) -> list[str]:
+    """Returns the keys of the labels on which the selector `new` has fewer requirements than `old`, sorted."""
+
+    def keys(selector: object) -> Counter[str]:
+        expressions = (text_at(requirement, "key") for requirement in list_at(selector, "matchExpressions"))
+        return Counter([*dict_at(selector, "matchLabels"), *expressions])
+
+    return sorted(keys(old) - keys(new))
 
 
 def selector_errors(path: str, selector: object) -> Iterator[FieldError]:

@@ -11,6 +11,7 @@ quotas under the control of the secret's owner.
 """
 
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 
 from apis.garden.v1beta1.common.fields import IN_USE, PROTECTED, STATUS, protection_index, reference_namespace
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
@@ -21,7 +22,7 @@ from apis.meta.field_errors import FieldError, bounded
 from apis.meta.resource import Column, Resource, Writers
 from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import ListOf, Struct
+from apis.meta.schema.structural import ListOf, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.unstructured import list_at, own_namespace, text_at
 from apis.meta.values import Object
@@ -115,6 +116,12 @@ def _either_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     return _private_rules(new, old) if private else _cross_rules(new, old)
 
 
+def _lost_quotas(new: Object, old: Object) -> Iterator[FieldError]:
+    if old.get("quotas") and "quotas" not in new:
+        why = f"the binding has the quotas {', '.join(_quota_keys(old))}: keep them, or use [] to lift all its limits"
+        yield field_errors.required("quotas", why)
+
+
 def _secret_cell(obj: Object, _header: Header) -> object:
     namespace, name = secret_of(obj)
     return name if namespace == own_namespace(obj) else f"{namespace}/{name}"
@@ -134,20 +141,24 @@ def _secret_keys(obj: Object) -> tuple[str, ...]:
     return ("/".join(secret_of(obj)),)
 
 
+def _namespace_of(what: str) -> String:
+    return replace(
+        namespace_name(f"The namespace of the {what}. Defaults to the binding's namespace."),
+        instead_of_null=f"name the {what}'s namespace, or omit the field if it is the binding's own",
+    )
+
+
 def _schema(doc: str, secret: Struct) -> Schema:
     quota = Struct(
-        fields={
-            "namespace": namespace_name("The namespace of the quota. Defaults to the binding's namespace."),
-            "name": object_name("The name of the quota."),
-        },
-        required=("name",),
+        fields={"namespace": _namespace_of("quota"), "name": object_name("The name of the quota.")}, required=("name",)
     )
     quotas = ListOf(
         doc="The quotas that apply to the Shoots and claims that use this binding. You can list "
         "at most one quota of each scope. To remove a quota, or to delete the binding, you need "
-        "permission to update that quota.",
+        "permission to update that quota. To remove them all, use `[]`.",
         items=quota,
         max_items=MAX_QUOTAS,
+        instead_of_null="list the quotas, or use [] for a binding without limits",
     )
     return Schema(Struct(doc=doc, fields={"secretRef": secret, "quotas": quotas}, required=("secretRef",)))
 
@@ -161,10 +172,7 @@ _LOCAL_SECRET = Struct(
 )
 _ANY_SECRET = Struct(
     doc="The secret with the credentials of the cloud-provider account.",
-    fields={
-        "namespace": namespace_name("The namespace of the secret. Defaults to the binding's namespace."),
-        "name": _NAME,
-    },
+    fields={"namespace": _namespace_of("secret"), "name": _NAME},
     required=("name",),
     immutable=True,
 )
@@ -198,6 +206,8 @@ def _binding(
         in_use_finalizer=IN_USE,
         defaults=defaults,
         rules=bounded(rules),
+        refuses_empty_fields=True,
+        lost_values=_lost_quotas,
         indexes={"quota": _quota_keys, "secret": _secret_keys, PROTECTED: protection_index},
     )
 

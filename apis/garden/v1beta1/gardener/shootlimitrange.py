@@ -4,12 +4,12 @@ A LimitRange does the same for pods.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import chain, islice
 from typing import Any
 
 from apis.garden.v1beta1.common.amount_validation import amount_errors, amount_warnings
 from apis.garden.v1beta1.common.amounts import parsed_nanos, readable
-from apis.garden.v1beta1.common.fields import is_known, metric_name_errors, metric_quantities
+from apis.garden.v1beta1.common.fields import NO_LIMITS_ADVICE, is_known, metric_name_errors, metric_quantities
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.group import GARDEN_V1BETA1
@@ -66,9 +66,13 @@ _LIMIT = Struct(
             doc="The type of object that is limited: a whole shoot, a worker group, or a machine.", enum=TYPES
         ),
         "min": metric_quantities(
-            "The minimum that an object must request. Requests are computed for autoScalerMin machines."
+            "The minimum that an object must request. Requests are computed for autoScalerMin machines.",
+            instead_of_null=NO_LIMITS_ADVICE,
         ),
-        "max": metric_quantities("The maximum that an object may use. It is computed for autoScalerMax machines."),
+        "max": metric_quantities(
+            "The maximum that an object may use. It is computed for autoScalerMax machines.",
+            instead_of_null=NO_LIMITS_ADVICE,
+        ),
         "default": metric_quantities(
             "Default limits for worker groups that omit the field. For type Worker, `machines` "
             "sets autoScalerMax. For type Machine, `storage.<class>` sets volumeSize. If not set, "
@@ -81,7 +85,8 @@ _LIMIT = Struct(
         ),
         "maxLimitRequestRatio": metric_quantities(
             "The maximum ratio of limit to request, that is, the amount for autoScalerMax "
-            "machines divided by the amount for autoScalerMin machines."
+            "machines divided by the amount for autoScalerMin machines.",
+            instead_of_null=NO_LIMITS_ADVICE,
         ),
     },
     required=("type",),
@@ -149,7 +154,16 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
             f"spec.limits[{index}].{name}", dict_at(limit, name), dict_at(stored.get(text_at(limit, "type")), name)
         )
     )
-    return list(islice(found, MAX_ERRORS))
+    return list(islice(chain(_removed_bounds(limits, stored), found), MAX_ERRORS))
+
+
+def _removed_bounds(limits: Sequence[Object], stored: Mapping[str, Object]) -> Iterator[str]:
+    """Yields a warning for each minimum, maximum and ratio that an update removes. `stored` has the limits by type."""
+    by_type = {limit["type"]: limit for limit in limits}
+    for limited, before in stored.items():
+        for name in ("min", "max", "maxLimitRequestRatio"):
+            for metric in sorted(dict_at(before, name).keys() - dict_at(by_type.get(limited), name).keys()):
+                yield f"spec.limits: the {name} of {metric} per {limited} was removed, so it stops applying"
 
 
 def _has_amounts(limits: Sequence[Object]) -> bool:
@@ -252,6 +266,7 @@ SHOOT_LIMIT_RANGE = Resource(
                             items=_LIMIT,
                             semantics=ListType.MAP,
                             keys=("type",),
+                            instead_of_null="list the limits, or use [] for none",
                         ),
                         "defaultMachineType": String(
                             doc="The machine type of worker groups that do not specify one.",
@@ -271,5 +286,6 @@ SHOOT_LIMIT_RANGE = Resource(
     ),
     columns=(Column("Limits", _limits_cell, description="The minimum and maximum, by type and metric."), AGE),
     rules=bounded(_rules),
+    refuses_empty_fields=True,
     warnings=_warnings,
 )

@@ -13,7 +13,13 @@ from apis.garden.v1beta1.common.price_confirmation import confirmation_errors
 from apis.garden.v1beta1.metering.claim_owners import meter_name as meter_name
 from apis.garden.v1beta1.metering.meter_access import secret_errors
 from apis.garden.v1beta1.metering.meter_charges import CHARGES, PAUSED_IF, REFERENCES, VARIABLES, charge_errors
-from apis.garden.v1beta1.metering.meter_prices import PRICES, price_errors, price_warnings, steep_increases
+from apis.garden.v1beta1.metering.meter_prices import (
+    PRICES,
+    price_errors,
+    price_warnings,
+    removed_prices,
+    steep_increases,
+)
 from apis.garden.v1beta1.metering.meter_status import NO_CLUSTER, STATUS, derived_ready, ready_condition
 from apis.garden.v1beta1.metering.metered_resources import name_errors, name_warnings
 from apis.garden.v1beta1.metering.quotaclaim_fields import MAX_LABELS
@@ -129,6 +135,7 @@ _SPEC = Struct(
                 instead_of_null="null is not a valid weight: omit the resource to use its default",
             ),
             max_properties=_MAX_GPU_WEIGHTS,
+            instead_of_null="list the weights, or use {} for the default weights",
         ),
         "references": REFERENCES,
         "variables": VARIABLES,
@@ -193,7 +200,9 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
     spec = new["spec"]
     if old is not None and spec == old["spec"]:
         return []
-    warnings = [*name_warnings(group_and_resource(name)[0]), *price_warnings(spec)]
+    warnings = [*name_warnings(group_and_resource(name)[0]), *price_warnings(spec), *removed_prices(new, old)]
+    if list_at(old, "spec", "charges") and not spec.get("charges"):
+        warnings.append("spec.charges: were removed, so their amounts stop counting against quotas")
     if fails_closed(spec) and name != NODES and not any(spec["namespaceSelector"].values()):
         warnings.append(
             f"spec.namespaceSelector selects all namespaces: while the meter is down, {name} "
@@ -279,6 +288,7 @@ METER = Resource(
     initial_status=_initial_status,
     defaults=_defaults,
     rules=bounded(_rules),
+    refuses_empty_fields=True,
     warnings=_warnings,
     indexes={
         # This lets a watcher distinguish a change of the spec or of `Ready` from the much more frequent count

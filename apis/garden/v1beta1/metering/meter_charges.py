@@ -11,6 +11,9 @@ from apis.meta.values import Object
 
 _IDENTIFIER: Final = r"^[_a-zA-Z][_a-zA-Z0-9]*$"
 
+_NO_EXPRESSION: Final = "give an expression, or omit the field"
+_NO_ENTRIES: Final = "list the entries, or use [] for none"
+
 _RESOURCE = Struct(
     doc="A resource that the meter lists and watches. If a cluster doesn't have this resource, it is treated as empty.",
     fields={
@@ -20,7 +23,11 @@ _RESOURCE = Struct(
             max_length=317,
         ),
         "resource": String(doc="The plural in lower case, such as `cloudprofiles`.", format=Format.DNS_LABEL),
-        "kind": String(doc="This resource is selected when `objectKind` evaluates to this kind.", max_length=63),
+        "kind": String(
+            doc="This resource is selected when `objectKind` evaluates to this kind.",
+            max_length=63,
+            instead_of_null="name the kind, or omit the field",
+        ),
     },
     required=("apiVersion", "resource"),
 )
@@ -39,10 +46,13 @@ _REFERENCE = Struct(
             min_items=1,
             max_items=16,
         ),
-        "objectKind": String(doc="A CEL expression that returns the `kind` of one of the resources."),
+        "objectKind": String(
+            doc="A CEL expression that returns the `kind` of one of the resources.", instead_of_null=_NO_EXPRESSION
+        ),
         "objectNamespace": String(
             doc="A CEL expression that returns the namespace. Defaults to the namespace of the "
-            "metered object. Ignored for cluster-scoped resources."
+            "metered object. Ignored for cluster-scoped resources.",
+            instead_of_null=_NO_EXPRESSION,
         ),
         "objectName": String(
             doc="A CEL expression that returns the name. If it returns no name, the reference is "
@@ -75,9 +85,12 @@ _CHARGE = Struct(
         "forEach": String(
             doc="A CEL expression that returns a list or a map. The entry is evaluated once for "
             "each element, which is available as `item`. The items of a map have a `key` and a "
-            "`value`."
+            "`value`.",
+            instead_of_null=_NO_EXPRESSION,
         ),
-        "times": String(doc="A CEL expression that returns a number to multiply the amounts by."),
+        "times": String(
+            doc="A CEL expression that returns a number to multiply the amounts by.", instead_of_null=_NO_EXPRESSION
+        ),
         "metrics": String(
             doc="A CEL expression that returns a map from metric names to amounts. An amount is a "
             "number, a quantity, or a string such as `10Gi`.",
@@ -87,13 +100,18 @@ _CHARGE = Struct(
     required=("metrics",),
 )
 
-REFERENCES: Final = ListOf(doc="Other objects that the expressions need.", items=_REFERENCE, max_items=8)
-VARIABLES: Final = ListOf(doc="Named values that can be used in `charges`.", items=_VARIABLE, max_items=32)
+REFERENCES: Final = ListOf(
+    doc="Other objects that the expressions need.", items=_REFERENCE, max_items=8, instead_of_null=_NO_ENTRIES
+)
+VARIABLES: Final = ListOf(
+    doc="Named values that can be used in `charges`.", items=_VARIABLE, max_items=32, instead_of_null=_NO_ENTRIES
+)
 CHARGES: Final = ListOf(
     doc="Defines how much quota an object uses, as the sum of all entries. In addition, every "
     "object counts as 1 in count/<name of the Meter>.",
     items=_CHARGE,
     max_items=32,
+    instead_of_null=_NO_ENTRIES,
 )
 
 PAUSED_IF: Final = String(

@@ -4,12 +4,13 @@
 """
 
 from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from fractions import Fraction
 from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.common.amounts import is_size, parsed_nanos
 from apis.garden.v1beta1.common.fields import metric_hint
-from apis.garden.v1beta1.common.label_selector import label_errors
+from apis.garden.v1beta1.common.label_selector import LABEL_VALUE, label_errors
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric
 from apis.garden.v1beta1.common.price_confirmation import CONFIRMATION_DOC, SteepIncrease, is_steep
 from apis.meta import field_errors
@@ -43,15 +44,20 @@ _PRICE = Struct(
             "such as memory and storage. For other metrics, the default is 1. "
             "A size is refused for CPUs, GPUs and numbers of objects.",
             keeps_numbers=True,
+            instead_of_null="give an amount, or omit the field for a price per 1",
         ),
-        "cluster": object_name(
-            "The name of the MeteredCluster in which this price applies. By default, it applies in all clusters. "
-            "The last entry for each metric must have no cluster."
+        "cluster": replace(
+            object_name(
+                "The name of the MeteredCluster in which this price applies. By default, it applies in all clusters. "
+                "The last entry for each metric must have no cluster."
+            ),
+            instead_of_null="name the cluster, or omit the field for a price in all clusters",
         ),
         "nodeLabels": MapOf(
             doc="For pods, the labels that a node must have for this price to apply. The last "
             "entry for each metric must have no labels.",
-            values=String(),
+            values=LABEL_VALUE,
+            instead_of_null="add a label, or omit the field for a price on all nodes",
         ),
     },
     required=("metric", "perHour"),
@@ -63,6 +69,7 @@ PRICES: Final = ListOf(
     "starts, the labels of its node determine the price.",
     items=_PRICE,
     max_items=MAX_PRICES,
+    instead_of_null="list the prices, or use [] to make everything free",
 )
 
 
@@ -194,6 +201,13 @@ def price_warnings(spec: Object) -> Iterator[str]:
         if is_size(price["metric"]) and 0 < (nanos_in(price, "per") or 0) < _MEGABYTE:
             yield f"spec.prices[{index}].per: {price['per']} is less than a megabyte: did you mean `1Gi`?"
     yield from shadowed_prices(spec)
+
+
+def removed_prices(new: Object, old: Object | None) -> Iterator[str]:
+    """Yields a warning for each metric that had a price before an update, and has none after it."""
+    if old is not None:
+        for metric in sorted(_entries_by_metric(old).keys() - _entries_by_metric(new).keys()):
+            yield f"spec.prices: the price of {metric} was removed, so it is now free"
 
 
 def shadowed_prices(spec: Object) -> Iterator[str]:

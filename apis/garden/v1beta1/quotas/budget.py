@@ -73,6 +73,7 @@ BUDGET: Final = Struct(
             "that has been spent in the new period so far. You can't change it while a grant raises the budget.",
             enum=tuple(period.value for period in Period),
             default=Period.MONTH.value,
+            instead_of_null=f"name the period, or omit the field for {Period.MONTH}",
         ),
         "whenSpent": String(
             doc="What happens when the budget is spent. `Deny` refuses new work, but still admits the pods "
@@ -85,14 +86,17 @@ BUDGET: Final = Struct(
             "Volumes and other objects are never removed.",
             enum=tuple(action.value for action in WhenSpent),
             default=WhenSpent.DENY.value,
+            instead_of_null=f"say what happens, or omit the field for {WhenSpent.DENY}",
         ),
         "gracePeriod": String(
             doc="With `whenSpent: Evict`, the time between a pod's notice and its eviction, such as `30m` or `2h`. "
             f"It must be at least 5 minutes, and shorter than the period. Defaults to `{DEFAULT_GRACE_PERIOD}`.",
             max_length=32,
+            instead_of_null=f"give a duration, or omit the field for {DEFAULT_GRACE_PERIOD}",
         ),
     },
     required=("metrics",),
+    instead_of_null="give the budget its metrics, or omit the field to leave spending unlimited",
 )
 
 

@@ -33,6 +33,7 @@ from apis.garden.v1beta1.quotas.quota_fields import QUOTA_SPEC, QUOTA_STATUS, RE
 from apis.garden.v1beta1.quotas.quota_warnings import quota_warnings
 from apis.garden.v1beta1.quotas.summary_cells import HIGHEST_USAGE_COLUMN
 from apis.group import GARDEN_V1BETA1
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta import field_errors
 from apis.meta.columns import AGE, text_cell
 from apis.meta.field_errors import FieldError, bounded
@@ -182,6 +183,20 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     yield from amount_errors(_METRICS, metrics, dict_at(old, "spec", "metrics"))
 
 
+def _selects_everything(quota: Object) -> bool:
+    selector = selector_of(quota)
+    return selector is not None and not any(selector.values()) and parent_of(quota) is None
+
+
+def _lost_selection(new: Object, old: Object) -> Iterator[FieldError]:
+    if _selects_everything(new) and not _selects_everything(old):
+        why = (
+            "this update would make the quota apply to every namespace: require a label, or if you mean all "
+            f"namespaces, require that the label {NAME_LABEL} exists"
+        )
+        yield field_errors.forbidden(_SELECTOR, why)
+
+
 def _without_usage(quota: Object) -> Object:
     status = dict_at(quota, "status")
     own = (NEAR_LIMIT, ENFORCED) if selector_of(quota) is None else (NEAR_LIMIT, READY, ENFORCED)
@@ -269,6 +284,8 @@ QUOTA = Resource(
     stable_part=_without_usage,
     defaults=_defaults,
     rules=bounded(_rules),
+    refuses_empty_fields=True,
+    lost_values=_lost_selection,
     warnings=quota_warnings,
     indexes={
         BUDGET_INDEX: budget_index,

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.register import METER, QUOTA, RESOURCES, SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.register import METER, QUOTA, QUOTA_CLAIM, RESOURCES, SHOOT_LIMIT_RANGE
 from apis.meta.encoding.codec import encode
 from apis.meta.errors import StatusError
 from apis.meta.fieldmanager.apply import LAST_APPLIED
@@ -14,9 +14,9 @@ from apis.meta.patch.strategic_merge import parse_strategic_merge_patch
 from apis.meta.resource import Resource
 from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
 from apis.meta.values import Object
-from quotaapi.apiserver.registry.object_validation import applied_null_errors
-from tests.helpers.in_process.registry_rig import NAMESPACE, Rig
-from tests.helpers.objects.builders import a_quota, an_object
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
+from tests.helpers.objects.builders import a_claim, a_meter, a_quota, an_object
+from tests.helpers.status_errors import raises_status
 
 TOLD = "null is not a valid amount: use 0 to allow none, or omit the metric to leave it unlimited"
 
@@ -100,36 +100,41 @@ async def test_a_limit_range_refuses_null_amounts_too(field: str) -> None:
         await Rig(SHOOT_LIMIT_RANGE).create(limits)
 
 
-def applied(manifest: str) -> Object:
-    return {"metadata": {"annotations": {LAST_APPLIED: manifest}}}
+def applied(obj: Object, manifest: str) -> Object:
+    return obj | {"metadata": obj["metadata"] | {"annotations": {LAST_APPLIED: manifest}}}
 
 
-def test_a_null_in_an_applied_manifest_is_refused_unless_that_is_stored_already() -> None:
-    limits = applied(encode({"spec": {"limits": [{"min": None, "max": {"cpu": None}}]}}).decode())
+async def test_a_null_in_an_applied_manifest_is_refused_unless_that_is_stored_already() -> None:
+    rig = Rig(SHOOT_LIMIT_RANGE)
+    limits = an_object("ShootLimitRange", name="a", namespace=NAMESPACE, spec={"limits": [{"type": "Shoot"}]})
+    manifest = encode({"spec": {"limits": [{"type": "Shoot", "min": None, "max": {"cpu": None}}]}}).decode()
+    await rig.create(limits)
 
-    (error,) = applied_null_errors(SHOOT_LIMIT_RANGE, limits, applied("{}"))
-
-    assert error.field == "spec.limits[0].max[cpu]"
-    assert applied_null_errors(SHOOT_LIMIT_RANGE, limits, limits) == []
+    with raises_status(403, LAST_APPLIED, causes=[("spec.limits[0].max[cpu]", "FieldValueTypeInvalid")]):
+        await rig.patch("a", lambda stored: applied(stored, manifest))
+    rig.change_on_other_replica("a", lambda stored: stored.update(applied(stored, manifest)))
+    await rig.patch("a", merging({"spec": {"defaultMachineType": "small"}}))
 
 
 @pytest.mark.parametrize(
-    ("resource", "spec", "field"),
+    ("resource", "obj", "spec", "field"),
     [
-        (QUOTA, {"namespaceSelector": {"matchLabels": {"team": None}}}, "namespaceSelector.matchLabels[team]"),
-        (METER, {"namespaceSelector": {"matchLabels": {"team": None}}}, "namespaceSelector.matchLabels[team]"),
-        (METER, {"prices": [{"nodeLabels": {"spot": None, "zone": ""}}]}, "prices[0].nodeLabels[spot]"),
+        (QUOTA, quota(), {"namespaceSelector": {"matchLabels": {"team": None}}}, "namespaceSelector.matchLabels[team]"),
+        (METER, a_meter(), {"namespaceSelector": {"matchLabels": {"a": None}}}, "namespaceSelector.matchLabels[a]"),
+        (METER, a_meter(), {"prices": [{"nodeLabels": {"spot": None, "zone": ""}}]}, "prices[0].nodeLabels[spot]"),
+        (QUOTA_CLAIM, a_claim(namespace=NAMESPACE), {"metrics": {"cpu": None}}, "metrics[cpu]"),
     ],
 )
-def test_a_null_label_value_in_an_applied_manifest_is_refused(resource: Resource, spec: Object, field: str) -> None:
-    found = applied_null_errors(resource, applied(encode({"spec": spec}).decode()), None)
-
-    assert [error.field for error in found] == [f"spec.{field}"]
+async def test_a_null_map_value_in_an_applied_manifest_is_refused(
+    resource: Resource, obj: Object, spec: Object, field: str
+) -> None:
+    with raises_status(422, causes=[(f"spec.{field}", "FieldValueTypeInvalid")]):
+        await Rig(resource).create(applied(obj, encode({"spec": spec}).decode()))
 
 
 @pytest.mark.parametrize("manifest", ["null", "{null", "[null]", '{"spec":{"metrics":[null]}}'])
-def test_a_malformed_applied_manifest_is_ignored(manifest: str) -> None:
-    assert applied_null_errors(QUOTA, applied(manifest), None) == []
+async def test_a_malformed_applied_manifest_is_ignored(manifest: str) -> None:
+    assert (await Rig().create(applied(quota(cpu="1"), manifest))).created
 
 
 def quantity_maps(node: SchemaNode) -> Iterator[QuantityText]:

@@ -1,0 +1,110 @@
+"""Refuses a key without a value (null), as an unset variable leaves it, where that would lift a limit unnoticed.
+
+The schema's defaults drop such keys, so this check comes first. A client-side apply drops them too, but keeps them in
+the last-applied annotation. In a merge patch, null is a removal, and never arrives here.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import Any
+
+from admission.attributes import WriteAttributes
+from apis.meta import field_errors
+from apis.meta.encoding import codec
+from apis.meta.field_errors import FieldError
+from apis.meta.fieldmanager.apply import LAST_APPLIED, last_applied
+from apis.meta.schema.structural import ListOf, MapOf, SchemaNode, Struct
+from apis.meta.unstructured import at, list_at, text_at
+from apis.meta.values import Object
+
+
+def check(attributes: WriteAttributes, applied: Object | None = None) -> None:
+    """Raises a 422 error for a create, and a 403 for an update, because `kubectl apply --force` deletes after a 422.
+
+    `applied` is the configuration of a server-side apply, whose nulls don't all survive the merge. An update may
+    repeat an empty field that leaves the stored value as it is.
+    """
+    if attributes.subresource:
+        return
+    if attributes.resource.refuses_empty_fields:
+        sent = attributes.obj if applied is None else applied
+        if b"null" in codec.encode(sent):
+            _check_manifest(attributes, sent, "")
+    text, stored = (text_at(obj, "metadata", "annotations", LAST_APPLIED) for obj in (attributes.obj, attributes.old))
+    if "null" in text and text != stored:
+        _check_manifest(attributes, last_applied(attributes.obj), f" (found in {LAST_APPLIED})")
+
+
+def _check_manifest(attributes: WriteAttributes, manifest: Object, source: str) -> None:
+    resource = attributes.resource
+    sent = {name: value for name, value in manifest.items() if name not in ("metadata", "status")}
+    defaulted = None
+    if resource.refuses_empty_fields:
+        defaulted = codec.deep_copy(sent) | {"metadata": attributes.obj["metadata"]}
+        resource.schema.default(defaulted)
+        resource.defaults(defaulted)
+    errors = _errors(attributes, resource.schema.declaration, _Place("", sent, defaulted, attributes.old))
+    if found := list(islice(errors, field_errors.MAX_ERRORS)):
+        raise attributes.invalid(*(FieldError(error.type, error.field, error.message + source) for error in found))
+
+
+@dataclass(frozen=True, slots=True)
+class _Place:
+    """The value at `path`: as the client sent it, with its defaults, and as it is stored."""
+
+    path: str
+    sent: Any
+    defaulted: Any
+    stored: Any
+
+    def child(self, key: str, path: str) -> "_Place":
+        return _Place(path, self.sent[key], at(self.defaulted, key), at(self.stored, key))
+
+
+def _errors(attributes: WriteAttributes, node: SchemaNode, place: _Place) -> Iterator[FieldError]:
+    if place.sent is None:
+        advice = node.instead_of_null or "null is not a valid entry: give it a value, or omit it"
+        yield field_errors.type_invalid(place.path, "null", advice)
+    elif isinstance(node, Struct) and type(place.sent) is dict:
+        yield from _field_errors(attributes, node, place)
+    elif isinstance(node, MapOf) and type(place.sent) is dict:
+        for key in place.sent:
+            yield from _errors(attributes, node.values, place.child(key, f"{place.path}[{key}]"))
+    elif isinstance(node, ListOf) and type(place.sent) is list:
+        defaulted = place.defaulted or place.sent
+        stored = _counterparts(defaulted, list_at(place.stored), node.keys)
+        for index, values in enumerate(zip(place.sent, defaulted, stored, strict=True)):
+            yield from _errors(attributes, node.items, _Place(f"{place.path}[{index}]", *values))
+
+
+def _field_errors(attributes: WriteAttributes, struct: Struct, place: _Place) -> Iterator[FieldError]:
+    for name, node in struct.fields.items():
+        if name not in place.sent:
+            continue
+        field = place.child(name, f"{place.path}.{name}" if place.path else name)
+        is_unchanged = place.stored is not None and field.defaulted == field.stored
+        if field.sent is not None:
+            yield from _errors(attributes, node, field)
+        elif is_unchanged or not attributes.resource.refuses_empty_fields:
+            continue
+        elif node.instead_of_null or (name in struct.required and field.defaulted is None):
+            yield field_errors.required(field.path, f"the field is empty: {node.instead_of_null or 'give it a value'}")
+        elif attributes.old is not None:
+            attributes.left_to_defaults.add(field.path)  # The kind's rules may still require it.
+
+
+def _counterparts(items: Sequence[Any], stored: Sequence[Any], keys: Sequence[str]) -> list[Any]:
+    """Returns the stored version of each item of a list, or None for an item that is new.
+
+    Without keys, an item that equals no stored one counts as an edit of the item in its position, unless that remains.
+    """
+
+    def identity(item: object) -> bytes:
+        return codec.encode_sorted([at(item, key) for key in keys] if keys else item)
+
+    identities = list(map(identity, items))
+    remaining = set(identities)
+    by_identity = {identity(item): item for item in stored}
+    edited = {} if keys else {index: item for index, item in enumerate(stored) if identity(item) not in remaining}
+    return [by_identity.get(found, edited.get(index)) for index, found in enumerate(identities)]

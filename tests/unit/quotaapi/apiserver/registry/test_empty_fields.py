@@ -1,0 +1,343 @@
+"""A key without a value, as an unset variable leaves it, never lifts a limit or lowers a charge."""
+
+from collections.abc import Iterator
+from copy import deepcopy
+from itertools import product
+from typing import Any
+
+import pytest
+
+from apis.garden.v1beta1.register import RESOURCES
+from apis.meta.encoding.codec import encode
+from apis.meta.errors import StatusError
+from apis.meta.fieldmanager.apply import LAST_APPLIED
+from apis.meta.schema.structural import ListOf, MapOf, Struct
+from apis.meta.storage.record import encode_body
+from apis.meta.storage.transaction import Put, Transaction
+from apis.meta.values import Object
+from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
+from tests.helpers.objects.builders import a_binding, an_object
+from tests.helpers.status_errors import raises_status
+
+Keys = tuple[str | int, ...]
+
+KINDS = {resource.kind: resource for resource in RESOURCES}
+PROVIDERS = KINDS["CloudProfile"].schema.declaration.fields["spec"].fields
+
+LIST_KEYS = ("name", "type")
+
+NO_NEW_CLUSTERS = "running Shoots keep the types that are stored with them, and new ones are refused"
+STILL_CHECKED = "a worker group then gets another default or needs its own value, which is checked against the limits"
+HARMLESS = {
+    "Quota": {
+        "spec.action": "the default, Deny, is the strictest",
+        "spec.contact": "it only says whom to ask",
+        "spec.notify": "it only says whom to tell",
+        "spec.warnAtPercent": "it only decides about warnings",
+        "spec.namespaceSelector.matchExpressions[1].values": "Exists has no values, and In is refused without them",
+    },
+    "ShootLimitRange": {
+        "spec.defaultMachineType": STILL_CHECKED,
+        "spec.defaultVolumeType": STILL_CHECKED,
+        "spec.limits[0].default": STILL_CHECKED,
+        "spec.limits[0].defaultRequest": STILL_CHECKED,
+    },
+    "CloudProfile": {
+        "spec": NO_NEW_CLUSTERS,
+        **{
+            f"spec.{provider}{rest}": NO_NEW_CLUSTERS
+            for provider in PROVIDERS
+            for rest in ("", ".constraints", ".constraints.machineTypes", ".constraints.volumeTypes")
+        },
+    },
+    "Meter": {
+        "spec.action": "the default, Deny, is the strictest",
+        "spec.failurePolicy": "the default, Fail, is the strictest",
+        "spec.labels": "they only group the usage in reports",
+        "spec.pausedIf": "without it, an object spends all the time",
+        "spec.version": "the core group only has v1, and other groups are refused without it",
+        "spec.namespaceSelector.matchExpressions[1].values": "Exists has no values, and In is refused without them",
+        "spec.references[0].optional": "without it, an object whose reference is missing can't be priced",
+    },
+}
+"""The fields that may be empty, each with the reason why its absence lifts nothing."""
+
+SELECTOR = {
+    "matchLabels": {"team": "blue"},
+    "matchExpressions": [
+        {"key": "stage", "operator": "In", "values": ["dev"]},
+        {"key": "owner", "operator": "Exists", "values": []},
+    ],
+}
+QUOTA = {
+    "scope": "project",
+    "metrics": {"cpu": "4"},
+    "budget": {"metrics": {"cpu": "100"}, "period": "Year", "whenSpent": "Evict", "gracePeriod": "5m"},
+    "action": "Warn",
+    "contact": "ada@example.com",
+    "notify": "team@example.com",
+    "warnAtPercent": 50,
+}
+RANGE = {
+    "type": "Worker",
+    **{name: {"machines": "2"} for name in ("min", "default", "defaultRequest", "maxLimitRequestRatio")},
+    "max": {"machines": "8"},
+}
+METER = {
+    "version": "v1",
+    "action": "Warn",
+    "failurePolicy": "Ignore",
+    "namespaceSelector": SELECTOR,
+    "labels": ["team"],
+    "prices": [
+        {"metric": "requests.cpu", "perHour": "1", "per": "100m", "cluster": "east", "nodeLabels": {"spot": "true"}},
+        {"metric": "requests.cpu", "perHour": "20"},
+    ],
+    "gpuWeights": {"nvidia.com/gpu.shared": "0.5"},
+    "references": [
+        {
+            "name": "sizes",
+            "resources": [{"apiVersion": "v1", "resource": "configmaps", "kind": "ConfigMap"}],
+            "objectKind": "'ConfigMap'",
+            "objectNamespace": "'platform'",
+            "objectName": "'sizes'",
+            "optional": True,
+        }
+    ],
+    "variables": [{"name": "seats", "expression": "2"}],
+    "charges": [{"forEach": "[1, 2]", "times": "3", "metrics": "{'example.com/seats': 1}"}],
+    "pausedIf": "false",
+}
+
+
+def example(kind, **fields) -> Object:
+    name = "pods" if kind == "Meter" else "a"
+    return an_object(kind, name=name, namespace=NAMESPACE if KINDS[kind].namespaced else "", **deepcopy(fields))
+
+
+def profile_of(provider) -> Object:
+    machine = {"name": "gpu", "cpu": "2", "gpu": "1", "memory": "8Gi", "usable": False, "pricePerHour": "3"}
+    if provider == "openstack":
+        machine |= {"volumeType": "standard", "volumeSize": "20Gi"}
+    volume = {"name": "gp2", "class": "standard", "usable": False, "pricePerGiHour": "0.01"}
+    constraints = {"machineTypes": [machine], "volumeTypes": [volume]}
+    return example("CloudProfile", spec={provider: {"constraints": constraints}})
+
+
+EXAMPLES = {
+    "bound-quota": example("Quota", spec=QUOTA | {"clusterLifetimeDays": 7, "machineTypes": ["small"]}),
+    "child-quota": example(
+        "Quota", spec=QUOTA | {"namespaceSelector": SELECTOR, "parentRef": {"namespace": "top", "name": "all"}}
+    ),
+    "range": example(
+        "ShootLimitRange", spec={"limits": [RANGE], "defaultMachineType": "small", "defaultVolumeType": "gp2"}
+    ),
+    "meter": example("Meter", spec=METER),
+    **{provider: profile_of(provider) for provider in PROVIDERS},
+    **{
+        kind: a_binding(name="a", namespace=NAMESPACE, kind=kind, quotas=["q"], quota_namespace="sponsor")
+        for kind in ("PrivateSecretBinding", "CrossSecretBinding", "SecretBinding")
+    },
+}
+"""Valid objects that together have a value for every field of their kinds."""
+
+
+def children(node, value) -> Iterator[tuple[str | int, str, object]]:
+    """Yields the key, the step in a field path, and the schema of each part of a value."""
+    if isinstance(node, Struct):
+        yield from ((name, f".{name}", child) for name, child in node.fields.items() if name in value)
+    elif isinstance(node, MapOf):
+        yield from ((key, f"[{key}]", node.values) for key in value)
+    elif isinstance(node, ListOf):
+        yield from ((index, f"[{index}]", node.items) for index in range(len(value)))
+
+
+def places(node, value, keys=(), path="") -> Iterator[tuple[Keys, str]]:
+    """Yields the keys and the field path of every field, map value and list item in a value."""
+    for key, step, child in children(node, value):
+        yield (*keys, key), (path + step).removeprefix(".")
+        yield from places(child, value[key], (*keys, key), path + step)
+
+
+def declared(node, keys=()) -> Iterator[Keys]:
+    if isinstance(node, Struct):
+        for name, child in node.fields.items():
+            if (*keys, name) != ("status",):
+                yield (*keys, name)
+                yield from declared(child, (*keys, name))
+    elif isinstance(node, ListOf):
+        yield from declared(node.items, keys)
+
+
+def places_in(obj) -> list[tuple[Keys, str]]:
+    return list(places(KINDS[obj["kind"]].schema.declaration, obj))
+
+
+def emptied(obj, *keys) -> Object:
+    copy = deepcopy(obj)
+    parent = copy
+    for key in keys[:-1]:
+        parent = parent[key]
+    parent[keys[-1]] = None
+    return copy
+
+
+def without_nulls(value) -> Any:
+    if isinstance(value, dict):
+        return {key: without_nulls(item) for key, item in value.items() if item is not None}
+    return [without_nulls(item) for item in value] if isinstance(value, list) else value
+
+
+def as_kubectl_applies(manifest) -> Object:
+    """Returns what a client-side apply leaves: no empty keys, apart from those in its annotation."""
+    obj = without_nulls(manifest)
+    obj["metadata"]["annotations"] = {LAST_APPLIED: encode(manifest).decode()}
+    return obj
+
+
+async def replace(rig, obj) -> None:
+    version = rig.backend.records[rig.key(obj["metadata"]["name"])].resource_version
+    await rig.update(obj | {"metadata": obj["metadata"] | {"resourceVersion": str(version)}})
+
+
+async def apply(rig, obj, manager="me") -> None:
+    await rig.apply(obj, manager, name=obj["metadata"]["name"], force=True)
+
+
+CREATES = {
+    "create": Rig.create,
+    "client-side apply": lambda rig, obj: rig.create(as_kubectl_applies(obj)),
+    "server-side apply": apply,
+}
+UPDATES = {
+    "replace": replace,
+    "client-side apply": lambda rig, obj: replace(rig, as_kubectl_applies(obj)),
+    "server-side apply": apply,
+    "another manager's server-side apply": lambda rig, obj: apply(rig, obj, "other"),
+}
+
+
+async def outcome(request) -> tuple[int, set[str]]:
+    try:
+        await request
+    except StatusError as error:
+        return error.code, {cause["field"] for cause in (error.details or {}).get("causes", ())}
+    return 200, set()
+
+
+@pytest.mark.parametrize("kind", sorted({obj["kind"] for obj in EXAMPLES.values()}))
+def test_the_examples_have_every_field(kind) -> None:
+    """If this fails for a new field, add it to an example. Then give it `instead_of_null`, or list it in HARMLESS."""
+    found = [place for obj in EXAMPLES.values() if obj["kind"] == kind for place in places_in(obj)]
+
+    names = {tuple(key for key in keys if isinstance(key, str)) for keys, _ in found}
+    assert set(declared(KINDS[kind].schema.declaration)) - names == set()
+    assert HARMLESS.get(kind, {}).keys() <= {path for _, path in found}
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+async def test_an_empty_field_is_refused_unless_its_absence_lifts_nothing(name) -> None:
+    full = EXAMPLES[name]
+    resource = KINDS[full["kind"]]
+    wrong = {}
+    for code, ways in ((422, CREATES), (403, UPDATES)):
+        rig = None
+        for (keys, path), (way, send) in product(places_in(full), ways.items()):
+            if rig is None:
+                rig = Rig(resource)
+                if ways is UPDATES:
+                    await apply(rig, full)
+            found, fields = await outcome(send(rig, emptied(full, *keys)))
+            # Server-side apply can't merge an item without a key, and says so before anything is validated.
+            is_malformed = found == 400 and "server-side" in way and (type(keys[-1]) is int or keys[-1] in LIST_KEYS)
+            is_refused = (found == code and path in fields) or is_malformed
+            if not (found == 200 if path in HARMLESS.get(resource.kind, ()) else is_refused):
+                wrong[path, code, way] = found, fields
+            if found == 200:
+                rig = None
+
+    assert wrong == {}
+
+
+async def stored_earlier(manifest) -> Rig:
+    """Returns a registry with what a server stored that dropped the manifest's empty fields."""
+    rig = Rig(KINDS[manifest["kind"]])
+    await rig.create(without_nulls(manifest))
+    [record] = rig.backend.records.values()
+    obj = record.object()
+    obj["metadata"]["annotations"] = as_kubectl_applies(manifest)["metadata"]["annotations"]
+    await rig.storage.transactor.commit(Transaction({}, [Put(record.key, encode_body(obj))]))
+    return rig
+
+
+@pytest.mark.parametrize("name", ["bound-quota", "child-quota", "range", "meter", "aws", "PrivateSecretBinding"])
+async def test_an_update_may_repeat_an_empty_field_that_is_already_missing(name) -> None:
+    wrong = {}
+    for keys, path in places_in(EXAMPLES[name]):
+        manifest = emptied(EXAMPLES[name], *keys)
+        is_valid = await outcome(Rig(KINDS[manifest["kind"]]).create(without_nulls(manifest))) == (200, set())
+        if not is_valid or path.endswith("]"):
+            continue
+        rig = await stored_earlier(manifest)
+        for number, (way, send) in enumerate(UPDATES.items()):
+            labelled = manifest | {"metadata": manifest["metadata"] | {"labels": {"update": str(number)}}}
+            if (found := await outcome(send(rig, labelled))) != (200, set()):
+                wrong[path, way] = found
+
+    assert wrong == {}
+
+
+async def test_a_budget_may_keep_its_empty_limits() -> None:
+    manifest = example("Quota", spec={"scope": "project", "metrics": None, "budget": {"metrics": {"cpu": "1"}}})
+    rig = await stored_earlier(manifest)
+    manifest["spec"]["contact"] = "ada@example.com"
+
+    await apply(rig, manifest)
+
+    assert rig.stored("a")["spec"]["contact"] == "ada@example.com"
+
+
+async def test_only_the_price_that_lacks_a_value_may_repeat_it() -> None:
+    def meter(*prices) -> Object:
+        return example("Meter", spec={"namespaceSelector": {}, "prices": list(prices)})
+
+    cpu = {"metric": "requests.cpu", "perHour": "1", "nodeLabels": None}
+    spot = cpu | {"perHour": "0.1"}
+    pods = {"metric": "pods", "perHour": "1"}
+    rig = await stored_earlier(meter(cpu))
+
+    with raises_status(403, causes=[("spec.prices[0].nodeLabels", "FieldValueRequired")]):
+        await apply(rig, meter(spot, cpu))
+    await apply(rig, meter(pods, cpu))
+    await apply(rig, meter(pods, cpu | {"perHour": "2"}))
+
+    assert [price["perHour"] for price in rig.stored("pods")["spec"]["prices"]] == ["1", "2"]
+
+
+async def test_a_new_machine_type_needs_its_values() -> None:
+    rig = Rig(KINDS["CloudProfile"])
+    profile = profile_of("aws")
+    await rig.create(profile)
+    added = {"name": "large", "cpu": "8", "memory": "32Gi", "gpu": None}
+    profile["spec"]["aws"]["constraints"]["machineTypes"].insert(0, added)
+
+    with raises_status(403, 0, causes=[("spec.aws.constraints.machineTypes[0].gpu", "FieldValueRequired")]):
+        await replace(rig, profile)
+
+
+async def test_empty_lists_and_maps_are_values() -> None:
+    rig = Rig()
+    selector = {"matchLabels": {}, "matchExpressions": []}
+
+    await rig.create(example("Quota", spec={"scope": "shared", "metrics": {}, "namespaceSelector": selector}))
+
+    assert rig.stored("a")["spec"]["namespaceSelector"] == selector
+
+
+async def test_in_a_merge_patch_null_removes_a_field() -> None:
+    rig = Rig()
+    await rig.create(as_kubectl_applies(EXAMPLES["bound-quota"]))
+
+    await rig.patch("a", merging({"spec": dict.fromkeys(("budget", "machineTypes", "clusterLifetimeDays"))}))
+
+    assert rig.stored("a")["spec"].keys().isdisjoint({"budget", "machineTypes", "clusterLifetimeDays"})
