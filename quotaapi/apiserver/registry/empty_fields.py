@@ -79,8 +79,8 @@ def _errors(attributes: WriteAttributes, node: SchemaNode, place: _Place) -> Ite
 
 
 def _field_errors(attributes: WriteAttributes, struct: Struct, place: _Place) -> Iterator[FieldError]:
-    for name, node in struct.fields.items():
-        if name not in place.sent:
+    for name, node in struct.known_fields().items():
+        if name not in place.sent or not (name in struct.fields or node.instead_of_null):
             continue
         field = place.child(name, f"{place.path}.{name}" if place.path else name)
         is_unchanged = place.stored is not None and field.defaulted == field.stored

@@ -10,11 +10,9 @@ schema validation run a second time only if admission has changed something othe
 None of these functions touch shared state, so they can run in a thread.
 """
 
-from itertools import islice
-
 from admission.attributes import WriteAttributes
 from apis.meta.encoding import codec
-from apis.meta.field_errors import MAX_ERRORS, ErrorType, FieldError
+from apis.meta.field_errors import ErrorType, FieldError
 from apis.meta.resource import Resource
 from apis.meta.values import Object, valueclass
 from quotaapi.apiserver.registry import empty_fields, metadata, object_validation
@@ -71,8 +69,6 @@ def after_admission(attributes: WriteAttributes, findings: SchemaFindings) -> No
         defaulted=attributes.defaulted,
         left_to_defaults=attributes.left_to_defaults,
     )
-    if old is not None and (lost := list(islice(resource.lost_values(new, old), MAX_ERRORS))):
-        raise attributes.invalid(*lost)
     attributes.warnings.extend(resource.warnings(new, old))
     old_metadata = None if old is None else old["metadata"]
     attributes.warnings.extend(metadata.finalizer_warnings(new["metadata"], old_metadata))

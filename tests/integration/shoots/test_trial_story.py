@@ -175,5 +175,5 @@ async def test_the_accounts_were_exact_at_every_revision_of_the_story(trial: Api
     await fill(trial, TWO, 5)
     await scale(trial, ONE, "1-0", 2)
     await trial.delete("Shoot", TWO, "1-0")
-    await trial.patch("CrossSecretBinding", ONE, "trial", {"quotas": None})
+    assert (await trial.patch("CrossSecretBinding", ONE, "trial", {"quotas": []})).status == 200
     await trial.delete("Shoot", ONE, "1-1")

@@ -219,7 +219,13 @@ CONSTRAINTS: dict[str, Fields] = {
     "vagrant": _fields(dnsProviders=_sections("name")),
 }
 
-MACHINE_TYPE = _fields(storage=_section("class", "size", "type"))
+_STORAGE = Struct(
+    passed=_fields("size", "type") | {"class": String(instead_of_null="name the volume class, or use `storage: {}` for none")},
+    preserve_unknown=True,
+    instead_of_null="give the storage its class, or use {} for none",
+)
+
+MACHINE_TYPE = _fields(storage=_STORAGE)
 
 ZONED_TYPES: dict[str, Fields] = {"alicloud": _fields(zones=_STRINGS)}
 """The additional fields of both machine types and volume types, by provider."""

@@ -117,6 +117,7 @@ def example(kind, **fields) -> Object:
 
 def profile_of(provider) -> Object:
     machine = {"name": "gpu", "cpu": "2", "gpu": "1", "memory": "8Gi", "usable": False, "pricePerHour": "3"}
+    machine["storage"] = {"class": "premium"}
     if provider == "openstack":
         machine |= {"volumeType": "standard", "volumeSize": "20Gi"}
     volume = {"name": "gp2", "class": "standard", "usable": False, "pricePerGiHour": "0.01"}
@@ -145,7 +146,7 @@ EXAMPLES = {
 def children(node, value) -> Iterator[tuple[str | int, str, object]]:
     """Yields the key, the step in a field path, and the schema of each part of a value."""
     if isinstance(node, Struct):
-        yield from ((name, f".{name}", child) for name, child in node.fields.items() if name in value)
+        yield from ((name, f".{name}", child) for name, child in node.known_fields().items() if name in value)
     elif isinstance(node, MapOf):
         yield from ((key, f"[{key}]", node.values) for key in value)
     elif isinstance(node, ListOf):

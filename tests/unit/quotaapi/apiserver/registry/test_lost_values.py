@@ -52,6 +52,19 @@ async def test_a_whole_type_and_an_amount_of_zero_can_be_removed() -> None:
     assert rig.stored("a")["spec"] == remaining["spec"]
 
 
+@pytest.mark.parametrize("rest", [{}, {"storage": {"size": "500Gi"}}], ids=["storage", "class"])
+async def test_only_an_empty_storage_takes_the_class_from_a_type_that_stays(rest) -> None:
+    rig = await with_profile()
+    await rig.patch("a", merging(types(machineTypes=[GPU | {"storage": {"class": "premium", "size": "500Gi"}}])))
+
+    causes = [("spec.aws.constraints.machineTypes[0].storage.class", "FieldValueRequired")]
+    with raises_status(403, "premium", "{}", causes=causes):
+        await rig.patch("a", merging(types(machineTypes=[GPU | rest])))
+    [warning] = (await rig.patch("a", merging(types(machineTypes=[GPU | {"storage": {}}])))).warnings
+
+    assert mentions(warning, "storage.premium", "removed")
+
+
 @pytest.mark.parametrize("resource", BINDINGS, ids=lambda resource: resource.kind)
 async def test_only_an_empty_list_takes_all_quotas_from_a_binding(resource) -> None:
     rig = Rig(resource)
