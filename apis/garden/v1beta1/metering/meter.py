@@ -203,6 +203,8 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
     warnings = [*name_warnings(group_and_resource(name)[0]), *price_warnings(spec), *removed_prices(new, old)]
     if list_at(old, "spec", "charges") and not spec.get("charges"):
         warnings.append("spec.charges: were removed, so their amounts stop counting against quotas")
+    if weights := sorted(dict_at(old, "spec", "gpuWeights").keys() - dict_at(spec, "gpuWeights").keys()):
+        warnings.append(f"spec.gpuWeights: the weights of {', '.join(weights)} were removed, so their defaults apply")
     if fails_closed(spec) and name != NODES and not any(spec["namespaceSelector"].values()):
         warnings.append(
             f"spec.namespaceSelector selects all namespaces: while the meter is down, {name} "

@@ -164,3 +164,12 @@ async def test_a_warning_names_the_prices_and_charges_that_a_meter_loses() -> No
     price, charges = written.warnings
     assert mentions(price, "spec.prices", "requests.cpu", "removed")
     assert mentions(charges, "spec.charges", "removed")
+
+
+async def test_a_warning_names_the_weights_that_a_meter_loses() -> None:
+    rig = Rig(METER)
+    await rig.create(a_meter(action="Warn", gpuWeights={"nvidia.com/gpu.shared": "0.5"}))
+
+    [warning] = (await rig.patch("pods", merging({"spec": {"gpuWeights": None}}))).warnings
+
+    assert mentions(warning, "spec.gpuWeights", "nvidia.com/gpu.shared", "removed")
