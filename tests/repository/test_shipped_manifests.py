@@ -52,6 +52,17 @@ def test_the_manifests_match_the_published_schemas() -> None:
     assert errors == []
 
 
+def has_null(value: object) -> bool:
+    if isinstance(value, dict):
+        return any(map(has_null, value.values()))
+    return any(map(has_null, value)) if isinstance(value, list) else value is None
+
+
+def test_no_manifest_has_an_empty_field() -> None:
+    """The server refuses most of them, although the schemas would drop them."""
+    assert [path for path in (*FILES, *PAGES) if any(map(has_null, manifests_in(path)))] == []
+
+
 def amount_fields(node: SchemaNode, name: str = "") -> Iterator[str]:
     """Yields the names of a schema's fields that hold a quantity, or a map of quantities."""
     match node:
