@@ -220,7 +220,8 @@ CONSTRAINTS: dict[str, Fields] = {
 }
 
 _STORAGE = Struct(
-    passed=_fields("size", "type") | {"class": String(instead_of_null="name the volume class, or use `storage: {}` for none")},
+    passed=_fields("size", "type")
+    | {"class": String(instead_of_null="name the volume class, or use `storage: {}` for none")},
     preserve_unknown=True,
     instead_of_null="give the storage its class, or use {} for none",
 )
