@@ -25,6 +25,12 @@ async def change_prices(api: Api, expected: str, **prices: str) -> None:
     await until(repriced)
 
 
+async def remove_types(api: Api) -> None:
+    """Removes all types. A type can only lose its price by being removed and added again."""
+    stored = await api.request("GET", "cloudprofiles/aws")
+    assert (await api.update(stored.body | {"spec": {"aws": {}}})).status == 200
+
+
 async def have_no_prices(api: Api) -> None:
     """Creates a profile without prices, and waits until the watch cache has forgotten that of an earlier test."""
     await api.have(a_priced_profile())
@@ -57,6 +63,7 @@ async def test_a_type_without_a_price_cannot_grow_but_can_shrink_and_go(api: Api
     await limit_cost(api, "10", small="1", large="2", gp2="0")
     large = a_worker(name="large", machine="large", maximum=2)
     await api.have(a_shoot(workers=[a_worker(), large]))
+    await remove_types(api)
     await change_prices(api, "1", small="1", gp2="0")
 
     grown = await resize(api, a_worker(), large | {"autoScalerMax": 3})
@@ -93,6 +100,7 @@ async def test_prices_that_are_added_changed_and_removed_apply_to_existing_shoot
     await change_prices(api, "2", small="1")
     await change_prices(api, "2200m", small="1", gp2="0.01")
     await change_prices(api, "6200m", small="3", gp2="0.01")
+    await remove_types(api)
     await change_prices(api, "0")
 
 
