@@ -47,6 +47,7 @@ NEEDS_WEBHOOK: Final = skipped("The webhook isn't active.")
 
 EXEMPTION_GUIDE: Final = 'docs/tasks/meter.md, "Exempt quotaapi from policy engines"'
 MANUAL_METER_GUIDE: Final = 'docs/tasks/register.md, "Count pods"'
+POLICY_GUIDE: Final = 'docs/reference/security.md, "The deletion policy"'
 
 TAKING_EFFECT: Final = "MeterTakingEffect"
 """The reason of the warning about Meters that will soon be ready without any help."""

@@ -1,15 +1,24 @@
 """The deletion policy, behind a real kube-apiserver. `tests/node/test_hostile_tenants.py` adds a real kubelet."""
 
+import re
+import subprocess
 from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
+from pathlib import Path
 from uuid import uuid4
 
 import pytest
 
+from apis.garden.v1beta1.metering.meter import DELETION_POLICY_LABEL, EXEMPT
 from apis.meta.encoding import codec
+from quotaapi.cli.doctor.command import run as doctor
 from tests.helpers.documented import example
+from tests.helpers.fakes.webhooks import WebhookServer, configuration, mutate
+from tests.helpers.kubernetes.applications import a_workload, pod_spec_of
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.server.chart import rendered
 from tests.helpers.server.process import ROOT
 
 pytestmark = pytest.mark.e2e
@@ -27,6 +36,7 @@ STALLING: dict[str, Object] = {
     "patient-probe": {"containers": [MAIN | {"startupProbe": COMMAND | {"terminationGracePeriodSeconds": 6}}]},
 }
 """Parts of a pod's spec that can hold up the kubelet, whatever the pod's grace period is."""
+UNPROTECT = ("--type=merge", '--patch={"metadata":{"finalizers":null}}', "--dry-run=server")
 
 
 @pytest.fixture
@@ -39,7 +49,7 @@ def namespace(cluster: RealCluster) -> Iterator[str]:
     cluster.kubectl("create", "rolebinding", "edit", "-n", name, "--clusterrole=edit", "--user=tenant")
     cluster.kubectl("wait", "-n", name, "serviceaccount/default", "--for=create", "--timeout=100s")
     yield name
-    cluster.kubectl("delete", "-f", str(POLICIES))
+    cluster.kubectl("delete", "-f", str(POLICIES), "--ignore-not-found")
     cluster.kubectl("delete", "namespace", name, "--wait=false")
 
 
@@ -62,6 +72,16 @@ def test_tenants_cannot_remove_what_is_in_use(cluster: RealCluster, namespace: s
     check_types(cluster)
     check_pods(cluster, namespace)
     check_claims(cluster, namespace)
+    check_exemption(cluster, namespace)
+
+
+def check_exemption(cluster: RealCluster, namespace: str) -> None:
+    hasty = bound_pod("hasty", namespace, STALLING["sidecar"] | {"terminationGracePeriodSeconds": 0})
+    cluster.kubectl("label", "namespace", namespace, f"{DELETION_POLICY_LABEL}={EXEMPT}")
+
+    cluster.wait(lambda: not refusing_policy(cluster, namespace, "create", "-f-", body=hasty))
+    assert refusing_policy(cluster, namespace, "delete", "pod/hasty", "--force") == ""
+    assert refusing_policy(cluster, namespace, "patch", "pvc/data", *UNPROTECT) == ""
 
 
 def check_pods(cluster: RealCluster, namespace: str) -> None:
@@ -172,12 +192,11 @@ def check_claims(cluster: RealCluster, namespace: str) -> None:
     devices["apiVersion"] = "resource.k8s.io/v1"
     devices["metadata"]["finalizers"] = ["resource.kubernetes.io/delete-protection"]
     cluster.apply(volume, devices)
-    unprotect = ("--type=merge", '--patch={"metadata":{"finalizers":null}}', "--dry-run=server")
 
     for claim in ("pvc/data", "resourceclaim/gpu"):
-        cluster.wait(partial(lambda name: bool(attempt("patch", name, *unprotect)), claim))
+        cluster.wait(partial(lambda name: bool(attempt("patch", name, *UNPROTECT)), claim))
         assert attempt("label", claim, "team=vision") == ""
-        cluster.kubectl("patch", "-n", namespace, claim, *unprotect)
+        cluster.kubectl("patch", "-n", namespace, claim, *UNPROTECT)
     check_forgeries(cluster, namespace, devices)
 
 
@@ -208,3 +227,71 @@ def check_types(cluster: RealCluster) -> None:
     cluster.wait(lambda: all("typeChecking" in status for status in statuses()))
 
     assert [status["typeChecking"] for status in statuses()] == [{}] * 4
+
+
+def test_a_rollout_only_warns_and_doctor_names_what_the_policy_refuses(cluster, namespace, capsys, tmp_path) -> None:
+    no_grace: Object = {"terminationGracePeriodSeconds": 0}
+    harmless: dict[str, Object] = {
+        "plain": no_grace,
+        "init": no_grace | {"initContainers": [OTHER]},
+        "probed": no_grace | {"containers": [MAIN | {"livenessProbe": COMMAND}]},
+        "graceful": STALLING["sidecar"],
+        "injected": no_grace,
+    }
+    specs = {name: spec | no_grace for name, spec in STALLING.items()} | harmless
+    workloads = [a_workload("Deployment", name, replicas=0) for name in specs]
+    workloads += (a_workload(kind, "sidecar") for kind in ("CronJob", "DaemonSet", "Job", "StatefulSet", "Pod"))
+    for workload in workloads:
+        workload["metadata"]["namespace"] = namespace
+        pod_spec_of(workload["spec"].get("jobTemplate", workload)).update(specs[workload["metadata"]["name"]])
+
+    def try_pod(name: str) -> subprocess.CompletedProcess[bytes]:
+        pod = codec.encode(bound_pod("trial", namespace, specs[name]))
+        return cluster.kubectl("create", "--dry-run=server", "-f-", stdin=pod, check=False)
+
+    def diagnosis() -> tuple[str, set[str]]:
+        doctor([f"--kubeconfig={cluster.admin}"])
+        output = capsys.readouterr().out
+        return output, set(re.findall(rf"\* (\S+) in {namespace}", output))
+
+    cluster.apply(*rendered({"meter": {"action": "Warn"}}, only="deletion-policy.yaml").values())
+    cluster.wait(lambda: b"Warning" in try_pod("sidecar").stderr)
+    cluster.apply(*workloads)
+    warned = {name for name in specs if try_pod(name).stderr}
+    expected = {f"{w['kind']}/{w['metadata']['name']}" for w in workloads if w["metadata"]["name"] in warned}
+    output, named = diagnosis()
+    assert warned == STALLING.keys()
+    assert named == expected
+    assert "would refuse" in output
+
+    cluster.kubectl("apply", "-f", str(POLICIES))
+    with injecting_sidecar(cluster, namespace, tmp_path):
+        output, named = diagnosis()
+    assert named == expected | {"Deployment/injected"}
+    assert "would refuse" not in output
+
+    cluster.wait(lambda: try_pod("sidecar").returncode != 0)
+    cluster.kubectl(*example("docs/tasks/troubleshooting.md", "lift-policy").replace("\\\n", "").split()[1:])
+    cluster.wait(lambda: not try_pod("sidecar").stderr)
+    assert diagnosis()[1] == expected
+    cluster.kubectl("label", "namespace", namespace, f"{DELETION_POLICY_LABEL}={EXEMPT}")
+    assert diagnosis()[1] == set()
+
+
+@contextmanager
+def injecting_sidecar(cluster: RealCluster, namespace: str, folder: Path) -> Iterator[None]:
+    """Adds a container to the new pods that have the label `app: injected`."""
+    with WebhookServer(folder) as hooks:
+        webhook = hooks.webhook(
+            "mesh.example.com",
+            mutate({"op": "add", "path": "/spec/containers/-", "value": OTHER}),
+            rules=[{"apiGroups": [""], "apiVersions": ["v1"], "resources": ["pods"], "operations": ["CREATE"]}],
+            objectSelector={"matchLabels": {"app": "injected"}},
+        )
+        cluster.apply(configuration("Mutating", namespace, webhook))
+        run = ("run", "trial", "-n", namespace, "--image=main", "--labels=app=injected", "--dry-run=server", "-o=json")
+        try:
+            cluster.wait(lambda: b'"other"' in cluster.kubectl(*run).stdout)
+            yield
+        finally:
+            cluster.kubectl("delete", "mutatingwebhookconfiguration", namespace)
