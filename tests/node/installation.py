@@ -78,8 +78,9 @@ def uninstall(node: Node) -> None:
 
 
 def wait_until_removed(node: Node) -> None:
-    """Waits until no pod, certificate, permission or registration of quotaapi is left."""
+    """Waits until no pod, certificate, permission, policy or registration of quotaapi is left."""
     kinds = "apiservices,validatingwebhookconfigurations,flowschemas,clusterrolebindings,secrets,configmaps"
+    kinds += ",validatingadmissionpolicies,validatingadmissionpolicybindings"
 
     def remaining() -> list[str]:
         names = node.kubectl("get", OURS, kinds, "--output=name").split()

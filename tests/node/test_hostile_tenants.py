@@ -141,7 +141,7 @@ def test_neither_repeated_creates_nor_invented_resources_make_gpus_free(team: Te
         team.node.kubectl("delete", "--namespace=default", "squota", team.name)
 
 
-def test_deletes_drains_and_the_deletion_of_a_namespace_work_as_before(team: Team) -> None:
+def test_a_forced_deletion_is_refused_but_drains_and_the_deletion_of_a_namespace_work(team: Team) -> None:
     node = team.node
     volume = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     node.apply(team.manifest("v1", "PersistentVolumeClaim", "data", volume))
@@ -154,6 +154,13 @@ def test_deletes_drains_and_the_deletion_of_a_namespace_work_as_before(team: Tea
     until(lambda: "quotaapi-volume-claim-protection" in as_tenant(team, *unprotect, "--dry-run=server").stderr)
 
     assert as_tenant(team, "delete", "pod/deleted", TIMEOUT).returncode == 0
+    create(team, "lingering", gpu_pod(team))
+    until_containers_run(team, "lingering")
+    assert as_tenant(team, "delete", "pod/lingering", "--grace-period=2592000", "--wait=false").returncode == 0
+    forced = as_tenant(team, "delete", "pod/lingering", "--force", "--grace-period=0")
+    assert "quotaapi-pod-deletion' denied" in forced.stderr
+    until(team.used, {GPU: "8"})
+    node.run("touch", f"{state_folder(team)}/stop")
     try:
         selector = "--pod-selector=app=work"
         assert f"evicting pod {team.name}/work-" in node.kubectl("drain", "node", selector, TIMEOUT)
