@@ -53,6 +53,10 @@ rules:
 - apiGroups: [resource.k8s.io]
   resources: [resourceclaims, deviceclasses]
   verbs: [get, list, watch]
+# Needed for the storage class of a claim's volume.
+- apiGroups: [""]
+  resources: [persistentvolumes]
+  verbs: [get, list, watch]
 # Needed to tell whether a deleted pod's node is lost, and for prices with nodeLabels.
 - apiGroups: [""]
   resources: [nodes]

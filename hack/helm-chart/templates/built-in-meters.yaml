@@ -15,6 +15,12 @@ rules:
   resources: {{ toJson . }}
   verbs: ["get", "list", "watch"]
 {{- end }}
+{{- if has "persistentvolumeclaims" .Values.meter.builtIn }}
+# Needed for the storage class of a claim's volume, and to tell whether a pod still uses an ephemeral volume.
+- apiGroups: [""]
+  resources: ["persistentvolumes", "pods"]
+  verbs: ["get", "list", "watch"]
+{{- end }}
 {{- if has "resourceclaims.resource.k8s.io" .Values.meter.builtIn }}
 - apiGroups: ["resource.k8s.io"]
   resources: ["resourceclaims"]

@@ -98,6 +98,10 @@ _WITHOUT_NODES: Final = (
     "; a deleted pod stops counting after its grace period even if it is still running, because the "
     "meter may not list and watch nodes"
 )
+_WITHOUT_VOLUMES: Final = (
+    "; a claim has its own storage class even if its volume has another, because the "
+    "meter may not list and watch persistentvolumes"
+)
 
 
 class Reporter:
@@ -258,6 +262,8 @@ class Reporter:
             return self._ready._replace(message=f"{self._ready.message}; {EXPRESSIONS_IGNORED}")
         if self._inventory.config.nodes.informer.forbidden:
             return self._ready._replace(message=self._ready.message + _WITHOUT_NODES)
+        if self._inventory.config.evaluator.lacks_volumes:
+            return self._ready._replace(message=self._ready.message + _WITHOUT_VOLUMES)
         return self._ready
 
     def _overdue_namespaces(self) -> Set[str]:

@@ -18,7 +18,7 @@ from weakref import WeakValueDictionary
 
 from admission.meter_pricing.quote import wants_quote
 from admission.quota.model.usage import Usage
-from apis.garden.v1beta1.metering.meter import OBSERVE, PODS, WARN, fails_closed, meter_name
+from apis.garden.v1beta1.metering.meter import OBSERVE, PODS, VOLUME_CLAIMS, WARN, fails_closed, meter_name
 from apis.kubernetes.workloads import Workload, workload_of
 from apis.meta import metrics
 from apis.meta.errors import StatusError
@@ -34,7 +34,7 @@ from quotaapi.meter.cluster.live_reads import read
 from quotaapi.meter.inventory.cache import Inventory
 from quotaapi.meter.inventory.comparison import Comparison
 from quotaapi.meter.inventory.config import MeterConfig
-from quotaapi.meter.webhook import refusals
+from quotaapi.meter.webhook import ephemeral_claims, refusals
 from quotaapi.meter.webhook.failure_policy import OutageDetector, open_namespaces
 from quotaapi.meter.webhook.new_work import with_service
 from quotaapi.meter.webhook.release_wait import ReleaseWaiter
@@ -173,6 +173,8 @@ class Webhook:
             if (both := await scaled(self._context.cluster, inventory.resource, new)) is None:
                 raise refusals.forbidden(inventory, key, "it has just been deleted")
             new, old = both
+        if old and inventory.name == VOLUME_CLAIMS:
+            await ephemeral_claims.check_owner(inventory, new, old)
 
         user = text_at(request, "userInfo", "username")
         admitted = await price_request(inventory, config, new, old, user, shrinks=shrinks)

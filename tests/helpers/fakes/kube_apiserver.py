@@ -50,6 +50,7 @@ RESOURCES = {
     "namespaces": Served("v1", "Namespace", namespaced=False),
     "nodes": Served("v1", "Node", namespaced=False),
     "persistentvolumeclaims": Served("v1", "PersistentVolumeClaim"),
+    "persistentvolumes": Served("v1", "PersistentVolume", namespaced=False),
     "pods": Served("v1", "Pod"),
     "secrets": Served("v1", "Secret"),
     "serviceaccounts": Served("v1", "ServiceAccount"),

@@ -52,6 +52,7 @@ _SERVICE = a_core("Service", "old", spec={"type": "ClusterIP", "ports": _ports(8
 _NODE_PORT = a_core("Service", "old", spec={"type": "NodePort", "ports": _ports(80)})
 _SIZE = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
 _VOLUME = a_core("PersistentVolumeClaim", "old", spec=_SIZE)
+_OWNER = {"apiVersion": "example.com/v1", "kind": "Owner", "name": "owner", "uid": "1", "controller": True}
 _CONFIG = a_core("ConfigMap", "old")
 _TIER = (
     "(object.metadata.?labels[?'tier'].orValue('') == 'gold' ? 2 : 1) * object.?spec.?activeDeadlineSeconds.orValue(1)"
@@ -74,6 +75,7 @@ UPDATES = {
     "type": Update("services", _SERVICE, {"spec": {"type": "LoadBalancer"}}, True),
     "binding": Update(_CLAIMS, _VOLUME, {"spec": {"volumeName": "disk"}}, False),
     "class": Update(_CLAIMS, _VOLUME, {"spec": {"storageClassName": "gold"}}, True),
+    "first owner": Update(_CLAIMS, _VOLUME, {"metadata": {"ownerReferences": [_OWNER]}}, False),
     "data, only counted": Update("configmaps", _CONFIG, {"data": {"a": "b"}}, False),
     "data, with expressions": Update("configmaps", _CONFIG, {"data": {"a": "b"}}, True, _TIER),
 }

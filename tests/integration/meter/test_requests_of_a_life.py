@@ -1,4 +1,4 @@
-"""The requests that a meter sends for the whole life of a pod."""
+"""The requests that a meter sends for the whole life of a pod, and for a volume's new price."""
 
 import asyncio
 from collections import Counter
@@ -9,23 +9,29 @@ import pytest
 from aiohttp import web
 from prometheus_client.parser import text_string_to_metric_families
 
+from apis.garden.v1beta1.metering.meter import VOLUME_CLAIMS
+from apis.meta.unstructured import at
 from tests.helpers.fakes.kube_apiserver import FakeKubeApiserver
 from tests.helpers.meter.metered_cluster import MeteredCluster
 from tests.helpers.meter.pods import STARTED, states
+from tests.helpers.objects.builders import a_core
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
 
+MERGE = {"Content-Type": "application/merge-patch+json"}
 LIVES = 10
 """A watch that is late makes the meter read, so it may take several pods until one has an undisturbed life."""
 
 
 class CountingCluster(FakeKubeApiserver):
-    """Counts the reads of single pods."""
+    """Counts the reads of single pods, and of single volumes and their claims."""
 
     reads = 0
+    volume_reads = 0
 
     async def _handle(self, request: web.BaseRequest) -> web.StreamResponse:
         self.reads += request.path.endswith("/pods") and "metadata.name" in request.query_string
+        self.volume_reads += "/persistentvolume" in request.path and "metadata.name" in request.query_string
         return await super()._handle(request)
 
 
@@ -100,3 +106,37 @@ async def test_counting_an_existing_pod_costs_one_write(
     assert await states(metered, team) == {"old": "Running"}
     cost = await requests(server, fake) - before
     assert (cost["POST quotaclaims"], cost["PATCH quotaclaims/status"]) == (1, 0)
+
+
+async def test_a_new_price_for_the_class_of_a_volume_costs_no_read(
+    metered: MeteredCluster, fake: CountingCluster
+) -> None:
+    team = await metered.namespace({})
+    size = {"storage": "1Gi"}
+    claims = f"/api/v1/namespaces/{team}/{VOLUME_CLAIMS}"
+    spec = {"storageClassName": "iron", "volumeName": "disk", "resources": {"requests": size}}
+    volume = a_core("PersistentVolume", "disk", spec={"storageClassName": "gold"})
+    assert (await metered.kube.request("POST", "/api/v1/persistentvolumes", volume)).status == 201
+    claim = a_core("PersistentVolumeClaim", "data", team, spec=spec)
+    assert (await metered.kube.request("POST", claims, claim)).status == 201
+    bound = {"status": {"phase": "Bound", "capacity": size}}
+    assert (await metered.kube.request("PATCH", f"{claims}/data/status", bound, headers=MERGE)).status == 200
+    price = {"metric": "gold.storageclass.storage.k8s.io/requests.storage", "per": "1Gi"}
+
+    async def until_cost(expected: str) -> None:
+        async def has_cost() -> bool:
+            found = await metered.api.items("QuotaClaim", team)
+            return [at(claim, "status", "running", "cost") for claim in found] == [expected]
+
+        await until(has_cost)
+
+    await metered.start_meter()
+    await metered.enforce(VOLUME_CLAIMS, prices=[price | {"perHour": "1"}])
+    await until_cost("1")
+    before = fake.volume_reads
+
+    patch = {"spec": {"prices": [price | {"perHour": "2"}]}}
+    assert (await metered.api.request("PATCH", f"meters/{VOLUME_CLAIMS}", patch, headers=MERGE)).status == 200
+
+    await until_cost("2")
+    assert fake.volume_reads == before

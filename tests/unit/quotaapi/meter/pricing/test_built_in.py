@@ -270,6 +270,24 @@ def test_an_empty_beta_annotation_does_not_hide_the_class() -> None:
     assert of_class.items() <= (found.running or {}).items()
 
 
+@pytest.mark.parametrize(
+    ("volume_name", "classes"),
+    [("gold", {"gold"}), ("classless", set()), ("missing", {"iron"}), ("a/" * 999, {"iron"})],
+    ids=["gold", "classless", "missing", "invalid"],
+)
+def test_a_claim_has_the_class_of_its_volume_if_that_exists(volume_name: str, classes: set[str]) -> None:
+    claim = volume_claim("1Gi", "iron")
+    claim["spec"]["volumeName"] = volume_name
+    volumes = (
+        {"kind": "PersistentVolume", "metadata": {"name": name}, "spec": spec}
+        for name, spec in (("gold", {"storageClassName": "gold"}), ("classless", {}))
+    )
+
+    found = cost_of(a_meter("persistentvolumeclaims"), claim, *volumes)
+
+    assert {metric.partition(".")[0] for metric in found if ".storageclass." in metric} == classes
+
+
 def test_a_class_that_no_quota_could_name_does_not_make_a_claim_free() -> None:
     found = cost_of(a_meter("persistentvolumeclaims"), volume_claim("1Gi", "Not A Name"))
 

@@ -1,5 +1,7 @@
 """Which updates reach the meter. `tests/e2e/meter/test_updates.py` lets kube-apiserver evaluate the same conditions."""
 
+from dataclasses import replace
+
 import pytest
 
 from admission.meter_pricing.program import Program
@@ -14,8 +16,13 @@ from tests.helpers.objects.update_examples import UPDATES, Update
 GROWN_VOLUME = UPDATES["class"]._replace(patch={"spec": {"resources": {"requests": {"storage": "2Gi"}}}})
 """kube-apiserver accepts this only for a claim that is bound."""
 
+OWNED = merge(UPDATES["first owner"].old, UPDATES["first owner"].patch)
+LOST_OWNER = Update("persistentvolumeclaims", OWNED, {"metadata": {"ownerReferences": None}}, True)
+KEPT_OWNER = Update("persistentvolumeclaims", OWNED, {"metadata": {"finalizers": ["a"]}}, False)
+MORE = {"size": GROWN_VOLUME, "lost owner": LOST_OWNER, "kept owner": KEPT_OWNER}
 
-@pytest.mark.parametrize("update", [*UPDATES.values(), GROWN_VOLUME], ids=[*UPDATES, "size"])
+
+@pytest.mark.parametrize("update", (UPDATES | MORE).values(), ids=list(UPDATES | MORE))
 def test_an_update_skips_the_meter_only_if_the_price_stays(update: Update) -> None:
     new = merge(update.old, update.patch)
     condition = update_condition(update.resource, update.meter_spec) or "false"
@@ -24,7 +31,9 @@ def test_an_update_skips_the_meter_only_if_the_price_stays(update: Update) -> No
     assert compile_expression(condition, scope)(Frame({}, 100_000)) is update.reaches_meter
     if not update.reaches_meter:
         price = Pricer(a_meter(update.resource, **update.meter_spec)).price
-        assert price(new, 0, lambda _key: None) == price(update.old, 0, lambda _key: None)
+        # Binding a claim makes its price depend on the volume, which normally has the same class.
+        after, before = (replace(price(obj, 0, lambda _key: None), read=frozenset()) for obj in (new, update.old))
+        assert after == before
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,235 @@
+"""A tenant can't get a volume for free, by changing its claim's class or by taking an ephemeral claim from its pod."""
+
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from decimal import Decimal
+
+import pytest
+
+from apis.garden.v1beta1.metering.meter import DELETION_POLICY_LABEL, EXEMPT, VOLUME_CLAIMS
+from apis.group import GROUP
+from apis.meta.encoding.codec import encode
+from apis.meta.unstructured import controller_of, text_at
+from tests.helpers.facts import mentions
+from tests.helpers.kubernetes.cluster import Object, RealCluster
+from tests.helpers.kubernetes.metering import Metering, Team
+from tests.helpers.objects.builders import a_core, a_pod
+
+pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
+
+SIZE = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+OF_CLASS = ".storageclass.storage.k8s.io/requests.storage"
+PRICES = [
+    {"metric": metric, "per": "1Gi", "perHour": price}
+    for metric, price in (("requests.storage", "1"), (f"dear{OF_CLASS}", "5"), (f"free{OF_CLASS}", "0"))
+]
+BIND_COMPLETED = {"pv.kubernetes.io/bind-completed": "yes"}
+REFUSED = b"ephemeral volume"
+
+
+@dataclass
+class Tenant:
+    """A user with the role `edit`, in a namespace whose volumes have `PRICES`."""
+
+    cluster: RealCluster
+    team: Team
+
+    @property
+    def namespace(self) -> str:
+        return self.team.namespaces[0]
+
+    def attempt(self, *arguments: str, body: object = None) -> subprocess.CompletedProcess[bytes]:
+        return self.cluster.kubectl("--as=tenant", "-n", self.namespace, *arguments, stdin=encode(body), check=False)
+
+    def run(self, *arguments: str, body: object = None) -> None:
+        done = self.attempt(*arguments, body=body)
+        assert done.returncode == 0, done.stderr
+
+    def get(self, name: str) -> Object:
+        return self.cluster.get(name, "-n", self.namespace)
+
+    def offer_volume(self, name: str, storage_class: str, **spec: object) -> str:
+        """Creates a PersistentVolume as an administrator, and returns its full name."""
+        spec |= {"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "hostPath": {"path": "/none"}}
+        volume = a_core("PersistentVolume", f"{self.namespace}-{name}", spec=spec | {"storageClassName": storage_class})
+        volume["metadata"]["labels"] = {"team": self.team.name}
+        self.cluster.apply(volume)
+        return f"{self.namespace}-{name}"
+
+    def claim(self, name: str, annotations: Object | None = None, **spec: object) -> Object:
+        claim = a_core("PersistentVolumeClaim", name, self.namespace, spec=SIZE | spec)
+        claim["metadata"]["annotations"] = annotations or {}
+        return claim
+
+    def costs(self) -> dict[str, Decimal]:
+        """Returns the hourly cost of each claim that is spending."""
+        running = {claim["spec"]["objectRef"]["name"]: claim["status"].get("running") for claim in self.team.claims()}
+        return {name: Decimal(amounts.get("cost", "0")) for name, amounts in running.items() if amounts}
+
+    def start_pod(self, name: str, volume: str = "data", storage_class: str = "dear") -> Object:
+        """Creates a pod with a dear volume, and returns the owner reference of its ephemeral claim, `NAME-VOLUME`."""
+        spec = SIZE | {"storageClassName": storage_class, "volumeName": self.offer_volume(name, "dear")}
+        template = {"metadata": {"annotations": BIND_COMPLETED}, "spec": spec}
+        pod = a_pod(name, self.namespace)
+        pod["metadata"]["labels"] = {"app": name}
+        pod["spec"] |= {
+            "nodeName": "none",
+            "volumes": [{"name": volume, "ephemeral": {"volumeClaimTemplate": template}}],
+        }
+        self.run("create", "-f-", body=pod)
+        self.cluster.kubectl("wait", "-n", self.namespace, f"pvc/{name}-{volume}", "--for=create", "--timeout=100s")
+        owner: Object = self.get(f"pvc/{name}-{volume}")["metadata"]["ownerReferences"][0]
+        return owner
+
+    def adopt(self) -> None:
+        """Makes a StatefulSet treat the ephemeral claim `s-0-s-0` as its own, which takes it from the pod `s-0`."""
+        template = {"metadata": {"labels": {"app": "s-0"}}, "spec": a_pod("s-0", self.namespace)["spec"]}
+        spec = {
+            "selector": {"matchLabels": {"app": "s-0"}},
+            "template": template,
+            "volumeClaimTemplates": [{"metadata": {"name": "s-0"}, "spec": SIZE}],
+            "podManagementPolicy": "Parallel",
+            "updateStrategy": {"type": "OnDelete"},
+        }
+        self.run(
+            "create", "-f-", body=a_core("StatefulSet", "s", self.namespace, spec=spec) | {"apiVersion": "apps/v1"}
+        )
+        tried = ("events", "-n", self.namespace, "--field-selector=involvedObject.kind=StatefulSet,reason=FailedUpdate")
+        self.cluster.wait(lambda: bool(self.cluster.get(*tried)["items"]))
+
+    def set_owners(self, claim: str, *owners: Object) -> bytes:
+        """Returns the error, if there is one."""
+        patch = encode({"metadata": {"ownerReferences": owners}}).decode()
+        return self.attempt("patch", f"pvc/{claim}", "--type=merge", "--patch", patch).stderr
+
+
+@pytest.fixture
+def tenant(cluster: RealCluster, metering: Metering) -> Iterator[Tenant]:
+    tenant = Tenant(cluster, metering.team({f"rare{OF_CLASS}": "0"}))
+    cluster.kubectl("create", "rolebinding", "edit", "-n", tenant.namespace, "--clusterrole=edit", "--user=tenant")
+    metering.start()
+    metering.enforce(tenant.team.meter(VOLUME_CLAIMS, prices=PRICES))
+    yield tenant
+    cluster.kubectl("delete", "pods", "--all", "-n", tenant.namespace, "--force", "--wait=false")
+    cluster.kubectl("delete", "persistentvolumes", f"--selector=team={tenant.team.name}", "--wait=false")
+
+
+def test_a_claim_has_the_class_of_its_volume(tenant: Tenant) -> None:
+    offer = tenant.offer_volume
+    offer("reserved", "dear", claimRef={"namespace": tenant.namespace, "name": "reserved"})
+    claims = [
+        tenant.claim("classless", volumeName=offer("classless", "")),
+        tenant.claim("annotated", BIND_COMPLETED, storageClassName="free", volumeName=offer("annotated", "dear")),
+        tenant.claim("reserved", storageClassName="free"),
+        tenant.claim("honest", storageClassName="free", volumeName=offer("honest", "free")),
+    ]
+    for claim in claims:
+        tenant.run("create", "-f-", body=claim)
+    tenant.start_pod("template", storage_class="free")
+    tenant.cluster.wait(lambda: len(tenant.costs()) == len(claims) + 1)
+
+    # The size shows when the meter has seen the new class.
+    tenant.run("patch", "pvc/classless", '--patch={"spec": {"storageClassName": "free"}}')
+    grown = '--patch={"status": {"capacity": {"storage": "2Gi"}}}'
+    tenant.cluster.kubectl("patch", "pvc/classless", "-n", tenant.namespace, "--subresource=status", grown)
+    tenant.cluster.wait(lambda: tenant.costs()["classless"] != 1)
+
+    assert tenant.costs() == {"classless": 2, "annotated": 5, "template-data": 5, "reserved": 5, "honest": 0}
+    rare = tenant.claim("rare", BIND_COMPLETED, storageClassName="free", volumeName=offer("rare", "rare"))
+    assert mentions(tenant.attempt("create", "-f-", body=rare).stderr.decode(), "exceeded quota", f"rare{OF_CLASS}")
+
+
+def orphan_claims(tenant: Tenant, second_owners: list[Object]) -> None:
+    """Tries the ways to make the garbage collector remove a claim's owner. Each has a pod of its own."""
+    tenant.run("delete", "pod/cascade", "--cascade=orphan", "--wait=false")
+    eviction = a_core("Eviction", "evicted", tenant.namespace, deleteOptions={"propagationPolicy": "Orphan"})
+    path = f"/api/v1/namespaces/{tenant.namespace}/pods/evicted/eviction"
+    tenant.run("create", "--raw", path, "-f-", body=eviction | {"apiVersion": "policy/v1"})
+    tenant.run("patch", "pod/finalizer", '--patch={"metadata": {"finalizers": ["orphan"]}}')
+    tenant.run("delete", "pod/finalizer", "--wait=false")
+    assert not tenant.set_owners("shared-data", *second_owners)
+    tenant.run("delete", "pod/shared", "--cascade=foreground", "--wait=false")
+
+
+def test_an_ephemeral_claim_stays_with_its_pod_until_that_has_stopped(tenant: Tenant) -> None:
+    cluster = tenant.cluster
+    pods = ("updated", "disguised", "cascade", "evicted", "finalizer", "shared")
+    owners = {f"{name}-data": tenant.start_pod(name) for name in pods} | {"s-0-s-0": tenant.start_pod("s-0", "s-0")}
+    other = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default"}
+    other["uid"] = tenant.get("serviceaccount/default")["metadata"]["uid"]
+    cluster.wait(lambda: len(tenant.costs()) == len(owners))
+
+    # Kubernetes only compares the uid, so a disguise alone changes nothing.
+    disguise = {"apiVersion": "example.com/v1", "kind": "A", "name": "a"}
+    assert not tenant.set_owners("disguised-data", owners["disguised-data"] | disguise)
+    errors = [
+        tenant.set_owners("disguised-data"),
+        tenant.set_owners("updated-data", owners["updated-data"] | {"controller": False}),
+        tenant.set_owners("updated-data", other | {"controller": True}),
+        tenant.set_owners("updated-data"),
+    ]
+    orphan_claims(tenant, [owners["shared-data"], other])
+    tenant.adopt()
+    # An unused claim shows that the controllers have had their turn.
+    tenant.run("create", "-f-", body=tenant.claim("unused"))
+    tenant.run("delete", "pvc", "--all", "--wait=false")
+    cluster.kubectl("wait", "-n", tenant.namespace, "pvc/unused", "--for=delete", "--timeout=100s")
+
+    claims = tenant.get("pvc")["items"]
+    owned = {claim["metadata"]["name"]: text_at(controller_of(claim), "uid") for claim in claims}
+    assert owned == {name: owner["uid"] for name, owner in owners.items()}
+    assert tenant.costs() == dict.fromkeys(owners, 5)
+    assert all(REFUSED in error for error in errors)
+
+    tenant.run("delete", "statefulset/s", "--wait=false")
+    # A kubelet does this once the containers have stopped.
+    cluster.kubectl("delete", "pods", "--all", "-n", tenant.namespace, "--force", "--wait=false")
+    cluster.wait(lambda: not cluster.get("pods,pvc", "-n", tenant.namespace)["items"])
+    cluster.wait(lambda: not tenant.costs())
+
+
+def test_other_changes_of_owners_are_admitted(tenant: Tenant) -> None:
+    cluster = tenant.cluster
+    owner = tenant.start_pod("web")
+    tenant.start_pod("finished")
+    tenant.start_pod("kept")
+    tenant.run("create", "-f-", body=tenant.claim("web-logs"))
+
+    assert not tenant.set_owners("web-logs", owner)
+    assert not tenant.set_owners("web-logs")
+    succeeded = '--patch={"status": {"phase": "Succeeded"}}'
+    cluster.kubectl("patch", "pod/finished", "-n", tenant.namespace, "--subresource=status", succeeded)
+    assert not tenant.set_owners("finished-data")
+
+    tenant.run("delete", "pod/kept", "--cascade=orphan", "--wait=false")
+    cluster.kubectl("delete", "pod/kept", "-n", tenant.namespace, "--force", "--cascade=orphan", "--timeout=100s")
+    assert not tenant.get("pvc/kept-data")["metadata"].keys() & {"ownerReferences", "deletionTimestamp"}
+
+    cluster.kubectl("label", "namespace", tenant.namespace, f"{DELETION_POLICY_LABEL}={EXEMPT}")
+    cluster.wait(lambda: not tenant.set_owners("web-data"))
+
+
+def test_a_meter_that_may_not_read_volumes_or_pods_goes_by_the_claim(cluster, metering: Metering, request) -> None:
+    tenant = Tenant(cluster, metering.team({}))
+    name = tenant.team.name
+    groups = [GROUP, *(f"{group}.k8s.io" for group in ("admissionregistration", "apiextensions", "apiregistration"))]
+    rules = [
+        {"apiGroups": [""], "resources": ["namespaces", "secrets", VOLUME_CLAIMS], "verbs": ["*"]},
+        {"apiGroups": groups, "resources": ["*"], "verbs": ["*"]},
+    ]
+    cluster.apply(a_core("ClusterRole", name, rules=rules) | {"apiVersion": "rbac.authorization.k8s.io/v1"})
+    cluster.kubectl("create", "clusterrolebinding", name, f"--clusterrole={name}", f"--user={name}")
+    request.addfinalizer(lambda: cluster.kubectl("delete", "clusterrole,clusterrolebinding", name))
+    cluster.kubectl("create", "rolebinding", "edit", "-n", tenant.namespace, "--clusterrole=edit", "--user=tenant")
+    metering.start("--reservation-timeout=2s", kubeconfig=cluster.kubeconfig(name, cluster.users.client(name)))
+    metering.enforce(tenant.team.meter(VOLUME_CLAIMS, prices=PRICES))
+    metering.wait_ready(VOLUME_CLAIMS)
+
+    tenant.start_pod("web")
+    request.addfinalizer(lambda: cluster.kubectl("delete", "pv", f"--selector=team={name}", "--wait=false"))
+
+    cluster.wait(lambda: tenant.costs() == {"web-data": 5})
+    assert not tenant.set_owners("web-data")
+    assert mentions(metering.conditions(VOLUME_CLAIMS)[0]["message"], "persistentvolumes")
+    tenant.run("delete", "pod/web", "--force")
