@@ -133,7 +133,7 @@ class Client:
     async def call(self, method: str, body: bytes, *, timeout_seconds: float | None = None) -> wire.Message:
         """Sends a request that may modify data. It is never sent twice.
 
-        Another endpoint is tried only if no connection could be opened. Raises Unanswered, Unavailable, or
+        Another endpoint is tried only if this one hasn't taken the request. Raises Unanswered, Unavailable, or
         one of the errors that `response_error` returns.
         """
         error = Unavailable("no etcd endpoint")
@@ -227,7 +227,7 @@ class Client:
                     data = await response.read()
         try:
             return decode_answer(response.status, data)
-        except Unanswered:
+        except (Unanswered, Unreachable):
             self._avoid(endpoint)
             raise
 
@@ -240,7 +240,10 @@ class Client:
                     return Stream(response, partial(self._avoid, endpoint))
                 async with response:
                     data = await response.read()
-        raise response_error(response.status, data)
+        error = response_error(response.status, data)
+        if isinstance(error, Unanswered | Unreachable):
+            self._avoid(endpoint)
+        raise error
 
     async def _post(self, endpoint: _Endpoint, method: str, body: bytes) -> aiohttp.ClientResponse:
         response: aiohttp.ClientResponse = await endpoint.gateway.call_rpc(
@@ -287,7 +290,7 @@ class Stream:
         """
         try:
             result: wire.Message = decode_answer(200, await self._line()).get("result", {})
-        except Unanswered as error:
+        except (Unanswered, Unreachable) as error:
             # etcd 3.5 ends its streams like this when it stops. Streams never write, so no outcome is in
             # doubt.
             self.avoid_endpoint()

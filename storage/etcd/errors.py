@@ -37,7 +37,10 @@ class FutureRevision(StorageError):
 
 
 class Unreachable(Unavailable):
-    """No connection could be opened, so nothing was sent."""
+    """The endpoint hasn't taken the request, so another one may be tried.
+
+    Either no connection could be opened, or the endpoint is a learner, or it isn't an etcd gateway.
+    """
 
 
 _UNCERTAIN = frozenset(
@@ -66,6 +69,8 @@ _MEANINGS: Mapping[type[Exception], type[Exception]] = {
 }
 
 _TOO_LARGE_FOR_GRPC = "message larger than max"
+_LEARNER = "rpc not supported for learner"
+"""The refusal of a member that can't vote yet. Its gRPC code depends on etcd's version, and other errors share it."""
 
 
 def decode_answer(status: int, data: bytes | bytearray) -> wire.Message:
@@ -98,12 +103,14 @@ def response_error(status: int, data: bytes | bytearray) -> Exception:
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             # A proxy also returns this status if it forwarded the request and then lost etcd's response.
             return Unanswered(f"a proxy in front of etcd answers {status}: {text}")
-        return Unavailable(f"not an etcd gateway of version 3.4 or newer; it responded with {status}: {text}")
+        return Unreachable(f"not an etcd gateway of version 3.4 or newer; it responded with {status}: {text}")
     # The message may have a prefix such as "rpc error: code = OutOfRange desc = ".
     known = etcd3_errors.get_client_error(message.rpartition("desc = ")[2], code, status)
     meaning = _MEANINGS.get(type(known))
     if meaning is None and _TOO_LARGE_FOR_GRPC in message:
         meaning = TooLarge
+    if meaning is None and _LEARNER in message:
+        meaning = Unreachable
     if meaning is None:
         meaning = Unanswered if code in _UNCERTAIN else Unavailable
     return meaning(f"etcd: {message}")

@@ -1,7 +1,7 @@
 """What the client reports, and how often it sends a request, when a scripted server misbehaves."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 
@@ -16,6 +16,8 @@ from tests.helpers.network.ports import reserved_port
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
 PROXY_ERROR = b"HTTP/1.1 503 Service Unavailable\r\nContent-Length: 14\r\n\r\nupstream reset"
 STOPPING = b'{"error":{"grpc_code":14,"http_code":503,"message":"transport is closing"}}\n'
+LEARNER = b"etcdserver: rpc not supported for learner"
+LEARNER_IN_STREAM = b'{"error":{"code":9,"message":"%b"}}\n' % LEARNER
 HANG_UP = None
 SILENCE = b""
 
@@ -43,10 +45,11 @@ class ScriptedServer:
 
 
 @asynccontextmanager
-async def scripted(*answers: bytes | None) -> AsyncIterator[tuple[ScriptedServer, Client]]:
+async def scripted(*answers: bytes | None, others: Sequence[str] = ()) -> AsyncIterator[tuple[ScriptedServer, Client]]:
+    """Yields a server and a client. The client's first endpoint is that server, followed by the `others`."""
     server = ScriptedServer(list(answers))
     listening = await asyncio.start_server(server.serve, "127.0.0.1", 0)
-    client = Client([f"127.0.0.1:{listening.sockets[0].getsockname()[1]}"])
+    client = Client([f"127.0.0.1:{listening.sockets[0].getsockname()[1]}", *others])
     try:
         yield server, client
     finally:
@@ -115,10 +118,37 @@ async def test_a_200_that_is_an_error_or_cannot_be_read_is_unanswered(body: byte
             await client.call("/lease/keepalive", b"{}")
 
 
-@pytest.mark.parametrize("line", [STOPPING, b'{"error":"stopped"}\n', b"<html>\n"])
+@pytest.mark.parametrize("line", [STOPPING, LEARNER_IN_STREAM, b'{"error":"stopped"}\n', b"<html>\n"])
 async def test_a_stream_that_ends_with_an_error_is_unavailable_and_avoids_its_endpoint(line: bytes) -> None:
     head = b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n"
     async with scripted(head + line) as (_, client), client.stream("/watch", b"{}") as stream:
         with pytest.raises(Unavailable):
             await stream.next()
         assert client.statistics().endpoints_aside == 1
+
+
+def response(status: int, body: bytes) -> bytes:
+    return b"HTTP/1.1 %d Status\r\nContent-Length: %d\r\n\r\n%b" % (status, len(body), body)
+
+
+REFUSALS = {
+    "a learner of 3.6": response(400, b'{"code":9,"message":"%b"}' % LEARNER),
+    "a learner of 3.6, to a stream": response(400, LEARNER_IN_STREAM),
+    "a learner of 3.5": response(503, b'{"error":"%b","code":14,"message":"%b"}' % (LEARNER, LEARNER)),
+    "a member without the gateway": response(404, b"404 page not found"),
+}
+
+
+@pytest.mark.parametrize("refusal", REFUSALS.values(), ids=REFUSALS)
+@pytest.mark.parametrize("method", ["call", "read", "stream"])
+async def test_the_next_endpoint_is_used_if_the_first_takes_no_requests(method: str, refusal: bytes) -> None:
+    async with scripted(OK, OK) as (voter, direct), scripted(refusal, refusal, others=direct.urls) as (first, client):
+        for body in (b"first", b"second"):
+            if method == "stream":
+                async with client.stream("/watch", body):
+                    pass
+            else:
+                assert await getattr(client, method)("/kv/txn", body) == {}
+
+            assert client.urls[0] == direct.urls[0]
+        assert (first.bodies[0], voter.bodies) == (b"first", [b"first", b"second"])
