@@ -126,6 +126,8 @@ class Replay:
         start = start_of(version)
         found = self._covering(start)
         if found is None:
+            if not is_next:
+                await self._refuse_if_compacted(min(start + 1, until))
             async with self._reading:
                 # While this watch waited, another one may have read the segment.
                 found = self._covering(start)
@@ -136,6 +138,15 @@ class Replay:
             self._expiry.cancel()
         self._expiry = asyncio.get_running_loop().call_later(CACHE_SECONDS, self._segments.clear)
         return found
+
+    async def _refuse_if_compacted(self, revision: int) -> None:
+        """Raises Expired if the history can't be read from `revision` on.
+
+        Reading it would show that too, but only after 0.1 s, in which all other watches wait for their turn.
+        """
+        if asyncio.get_running_loop().time() >= self._retry_at:
+            with suppress(Unavailable):  # `_read` reports an outage, and makes all watches pause.
+                await self._backend.check_not_compacted(revision)
 
     def _covering(self, start: int) -> Segment | None:
         spans = (span for span in self._segments if span[0] <= start < span[1])

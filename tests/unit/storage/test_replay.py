@@ -316,3 +316,15 @@ async def test_a_wait_that_is_cancelled_at_any_step_loses_nothing() -> None:
             if len(seen) == len(told):
                 break
         assert seen == told
+
+
+async def test_watches_from_compacted_versions_do_not_queue_up_for_the_history() -> None:
+    backend = MemoryBackend()
+    told = await _serial(backend, 100)
+    backend.compact(90)
+    async with running(backend, backend.commit) as stack:
+        ends = await asyncio.gather(*(_all(stack, since, 1) for since in (1, *told[:60])), return_exceptions=True)
+
+        assert {type(end) for end in ends} == {Expired}
+        # Only one watch at a time reads the history, and a real etcd takes 0.1 s to refuse each one.
+        assert backend.replays == 0
