@@ -45,6 +45,7 @@ class DeleteOptions:
       object changes, so it is always true of the version that is actually deleted.
     * If `release_finalizer` is set, the request also removes the finalizer that the kind names in
       `Resource.released_finalizer`. For a claim, that is the meter's finalizer.
+    * `sent` contains gracePeriodSeconds and orphanDependents, if the client sent them. Only admission reads them.
     """
 
     dry_run: bool = False
@@ -53,17 +54,19 @@ class DeleteOptions:
     propagation: str = ""
     condition: Callable[[Object], bool] | None = None
     release_finalizer: bool = False
+    sent: Object = field(default_factory=dict, compare=False)
 
     def to_object(self, operation: str) -> Object:
         """Returns the options as a Kubernetes object, as required by `admission.attributes.OperationOptions`."""
         preconditions = {"uid": self.uid, "resourceVersion": self.resource_version}
         given = {name: value for name, value in preconditions.items() if value is not None}
         fields = {
-            "propagationPolicy": self.propagation,
+            # A client can only send one of the two.
+            "propagationPolicy": "" if "orphanDependents" in self.sent else self.propagation,
             "preconditions": given,
             "releaseFinalizer": self.release_finalizer,
         }
-        return _options_object(operation, self.dry_run, fields)
+        return _options_object(operation, self.dry_run, fields) | self.sent
 
 
 def _options_object(operation: str, dry_run: bool, fields: Object) -> Object:

@@ -21,6 +21,7 @@ from quotaapi.apiserver.endpoints.request.query import Query, boolean, dry_run_f
 from quotaapi.apiserver.registry.request_options import DeleteOptions
 
 _POLICIES: Final = ("Foreground", "Background", "Orphan")
+_SEEN_AS_SENT: Final = ("gracePeriodSeconds", "orphanDependents")
 
 
 def delete_options(text: str, body: Any = ABSENT) -> DeleteOptions:
@@ -44,6 +45,7 @@ def delete_options(text: str, body: Any = ABSENT) -> DeleteOptions:
         resource_version=given["preconditions"].get("resourceVersion"),
         propagation=policy,
         release_finalizer=bool(boolean(query, "releaseFinalizer")),
+        sent={name: given[name] for name in _SEEN_AS_SENT if given[name] is not None},
     )
 
 

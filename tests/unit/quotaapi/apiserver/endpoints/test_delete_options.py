@@ -33,6 +33,23 @@ def test_options_are_read_from_the_body() -> None:
     )
 
 
+@pytest.mark.parametrize(
+    ("text", "sent"),
+    [
+        ("", {}),
+        ("gracePeriodSeconds=0", {"gracePeriodSeconds": 0}),
+        ("orphanDependents=false", {"orphanDependents": False}),
+        ("orphanDependents=true", {"orphanDependents": True}),
+        ("gracePeriodSeconds=30&propagationPolicy=Orphan", {"gracePeriodSeconds": 30, "propagationPolicy": "Orphan"}),
+    ],
+)
+def test_admission_sees_the_options_as_the_client_sent_them(text, sent) -> None:
+    expected = {"kind": "DeleteOptions", "apiVersion": "meta.k8s.io/v1", **sent}
+
+    assert delete_options(text).to_object("DELETE") == expected
+    assert delete_options("gracePeriodSeconds=7", sent).to_object("DELETE") == expected
+
+
 def test_the_query_may_request_a_dry_run_despite_a_body() -> None:
     assert delete_options("dryRun=All", {}).dry_run
 
