@@ -12,7 +12,7 @@ metrics.py           Prometheus metrics with a stability level
 encoding/            JSON and YAML
 field_errors.py      validation errors, like field.Error
 go_format.py         formatting values in messages as Go does
-abridging.py         shortening the lists in messages
+abridging.py         shortening the lists and long texts in messages
 types/               quantities, times, names and selectors
 schema/              structural schemas, with pruning, defaulting and validation
 resource.py          the declaration of a kind

@@ -1,6 +1,15 @@
-"""Shortens the lists in messages, and says how much was left out."""
+"""Shortens the lists and long texts in messages, and shows that something was left out."""
 
 from collections.abc import Sequence
+from typing import Final
+
+_KEPT_CHARACTERS: Final = 2048
+"""How much `shortened` keeps at each end of a text."""
+
+
+def shortened(text: str) -> str:
+    """Leaves out the middle of a very long text, such as one that quotes a key as long as the request body."""
+    return text if len(text) <= 2 * _KEPT_CHARACTERS else f"{text[:_KEPT_CHARACTERS]}...{text[-_KEPT_CHARACTERS:]}"
 
 
 def abridged(texts: Sequence[str], most: int, *, total: int = 0) -> list[str]:

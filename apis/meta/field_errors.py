@@ -7,6 +7,7 @@ from enum import StrEnum
 from itertools import islice
 from typing import Final
 
+from apis.meta.abridging import shortened
 from apis.meta.encoding import codec
 from apis.meta.values import Object, valueclass
 
@@ -44,7 +45,7 @@ class FieldError:
     message: str
 
     def __str__(self) -> str:
-        return f"{self.field}: {self.message}"
+        return f"{shortened(self.field)}: {shortened(self.message)}"
 
 
 MAX_DESCRIBED_DEFAULTS: Final = 10

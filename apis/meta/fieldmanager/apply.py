@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from apis.meta import errors
+from apis.meta.abridging import shortened
 from apis.meta.encoding import codec
 from apis.meta.fieldmanager.conflicts import ConflictsError, conflict_status, raise_conflicts, without_fields
 from apis.meta.fieldmanager.managed_fields import APPLY, Entries, identity, in_order, timeless
@@ -171,8 +172,8 @@ def _type_meta(config: Mapping[str, Any]) -> tuple[str, str]:
 
 def _joined(messages: list[str]) -> str:
     if len(messages) == 1:
-        return messages[0]
-    return "\n".join(["errors:", *(f"  {message}" for message in messages)])
+        return shortened(messages[0])
+    return "\n".join(["errors:", *(f"  {shortened(message)}" for message in messages)])
 
 
 def _pruned(kind: ObjectType, merged: Object, *, last: FieldSet, applied: FieldSet, owned: list[FieldSet]) -> Object:

@@ -8,7 +8,7 @@ import pytest
 
 from apis.garden.v1beta1.common.fields import IN_USE
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
-from tests.helpers.clients.api import Api, Object, path_of
+from tests.helpers.clients.api import Answer, Api, Object, path_of
 from tests.helpers.etcd.inspection import assert_exact
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot
@@ -85,6 +85,29 @@ async def test_nobody_can_force_out_what_is_in_use(api: Api) -> None:
 
         for left, status in ((None, 409), (["example.com/own"], 409), ([IN_USE], 200), (None, 409)):
             assert (await api.patch(*where, {"metadata": {"finalizers": left}})).status == status
+
+    await api.delete_object(SHOOT)
+    await gone(api, BINDING, QUOTA)
+
+
+@pytest.mark.usefixtures("verified")
+@pytest.mark.parametrize("remaining", [{}, {"finalizers": []}], ids=["omitted", "empty"])
+async def test_an_apply_can_drop_its_own_finalizer_from_what_is_in_use(api: Api, remaining: Object) -> None:
+    async def apply(obj: Object, metadata: Object) -> Answer:
+        config = obj | {"metadata": obj["metadata"] | metadata}
+        headers = {"Content-Type": "application/apply-patch+yaml"}
+        return await api.request("PATCH", url_of(obj), config, params={"fieldManager": "operator"}, headers=headers)
+
+    for obj in (QUOTA, BINDING):
+        assert (await apply(obj, {"finalizers": ["example.com/own"]})).status == 201
+    await api.have(a_profile(), SHOOT)
+
+    for obj in (QUOTA, BINDING):
+        await api.delete_object(obj)
+        answer = await apply(obj, remaining)
+
+        assert answer.status == 200, answer
+        assert (await api.request("GET", url_of(obj))).body["metadata"]["finalizers"] == [IN_USE]
 
     await api.delete_object(SHOOT)
     await gone(api, BINDING, QUOTA)

@@ -5,15 +5,15 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.register import CLOUD_PROFILE, SHOOT
-from apis.meta.encoding.codec import deep_copy
+from apis.garden.v1beta1.register import CLOUD_PROFILE, QUOTA, SHOOT
+from apis.meta.encoding.codec import deep_copy, encode
 from apis.meta.errors import StatusError
 from apis.meta.resource import Resource
 from apis.meta.schema.structural import ListOf, SchemaNode, Struct
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
-from tests.helpers.objects.builders import a_profile, a_shoot, a_worker
+from tests.helpers.objects.builders import a_profile, a_quota, a_shoot, a_worker
 from tests.helpers.status_errors import raises_status
 
 PATH = "spec.aws.constraints.machineTypes[0].gpus"
@@ -283,3 +283,33 @@ async def test_a_stored_field_only_excuses_the_same_name_in_the_same_place() -> 
     assert (await rig.patch("a", merging({"spec": renamed["spec"]}))).warnings == ()
     with raises_status(400, "spec.arch"):
         await rig.patch("a", merging({"spec": {"arch": "arm"}}), field_validation="Strict")
+
+
+@pytest.mark.parametrize("verb", ["apply", "create"])
+@pytest.mark.parametrize(
+    ("resource", "path"),
+    [
+        (QUOTA, ()),
+        (QUOTA, ("metadata",)),
+        (QUOTA, ("metadata", "labels")),
+        (QUOTA, ("spec",)),
+        (QUOTA, ("spec", "metrics")),
+        (CLOUD_PROFILE, ("spec",)),
+        (CLOUD_PROFILE, ("spec", "aws", "constraints")),
+    ],
+    ids=lambda value: ".".join(value) if isinstance(value, tuple) else value.kind,
+)
+async def test_an_error_abridges_a_very_long_key(resource: Resource, path: tuple[str, ...], verb: str) -> None:
+    obj = deep_copy(a_quota(name="a", namespace=NAMESPACE) if resource is QUOTA else a_profile(name="a"))
+    parent = obj
+    for name in path:
+        parent = parent.setdefault(name, {})
+    parent["k" * 2_000_000] = [1]
+    rig = Rig(resource)
+
+    with pytest.raises(StatusError) as caught:
+        await (rig.apply(obj, "tool") if verb == "apply" else rig.create(obj, field_validation="Strict"))
+
+    assert caught.value.code in (400, 422)
+    assert len(encode(caught.value.status())) < 50_000
+    assert (path[-1] if path else "kkk") in caught.value.message
