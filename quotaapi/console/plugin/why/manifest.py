@@ -3,7 +3,7 @@
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Final
+from typing import BinaryIO, Final
 
 from apis.garden.v1beta1.common.omitted_resources import omitted_resources
 from apis.kubernetes.pods import CONTAINER_FIELDS
@@ -13,6 +13,7 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
 
 _EXTENSIONS: Final = (".json", ".yaml", ".yml")
+_MAX_FILE_MIB: Final = 64
 
 
 def read_objects(names: Sequence[str], *, recursive: bool = False) -> list[Object]:
@@ -20,15 +21,29 @@ def read_objects(names: Sequence[str], *, recursive: bool = False) -> list[Objec
     objects = []
     for name in dict.fromkeys(names):
         if name == "-":
-            found = parse_objects(sys.stdin.buffer.read(), name)
+            found = _objects_in(sys.stdin.buffer, name)
         else:
             files = _manifests_in(Path(name), recursive=recursive) if Path(name).is_dir() else [Path(name)]
-            found = [obj for file in files for obj in parse_objects(file.read_bytes(), str(file))]
+            found = [obj for file in files for obj in _objects_in_file(file)]
         # An empty input often means that the command before a pipe has failed.
         if not found:
             raise _no_objects(name)
         objects += found
     return objects
+
+
+def _objects_in_file(path: Path) -> list[Object]:
+    with path.open("rb") as file:
+        return _objects_in(file, str(path))
+
+
+def _objects_in(file: BinaryIO, name: str) -> list[Object]:
+    """Reads a file up to a limit, because a pipe or a device may never end."""
+    limit = _MAX_FILE_MIB << 20
+    data = file.read(limit + 1)
+    if len(data) > limit:
+        raise ConsoleError(f"{name}: must not be larger than {_MAX_FILE_MIB} MiB; split it into several files")
+    return parse_objects(data, name)
 
 
 def _manifests_in(directory: Path, *, recursive: bool) -> Iterator[Path]:

@@ -278,3 +278,16 @@ def test_why_reads_the_same_files_as_kubectl(flags: str, kinds: list[str], tmp_p
 def test_why_does_not_find_that_an_empty_directory_fits(tmp_path) -> None:
     with pytest.raises(ConsoleError, match=tmp_path.name):
         read_objects([str(tmp_path)])
+
+
+@pytest.mark.parametrize("is_standard_input", [False, True])
+def test_why_stops_reading_a_file_at_a_limit(is_standard_input: bool, tmp_path, monkeypatch) -> None:
+    huge = tmp_path / "huge.yaml"
+    with huge.open("w+") as file:
+        file.truncate(100 << 20)
+        monkeypatch.setattr("sys.stdin", file)
+
+        with pytest.raises(ConsoleError, match="64 MiB"):
+            read_objects(["-" if is_standard_input else str(huge)])
+
+        assert file.buffer.tell() < 65 << 20
