@@ -219,6 +219,20 @@ def test_one_command_shows_what_a_cluster_requests(
     assert not run.kubeconfig.parent.exists()
 
 
+def test_a_stop_before_the_suggestions_are_written_is_a_failure(own_cluster: RealCluster, tmp_path: Path) -> None:
+    file = tmp_path / "quotas.yaml"
+    command = [sys.executable, "-m", "quotaapi", "observe", f"--kubeconfig={own_cluster.admin}", f"--suggest={file}"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        assert process.stdout is not None
+        assert process.stdout.readline().startswith("Counting")
+        process.terminate()
+        _, errors = process.communicate(timeout=120)
+
+    # If this test stalls for seconds, the command may finish first.
+    is_done = file.exists() and process.returncode == 0
+    assert is_done or (process.returncode == 1 and mentions(errors, file)), errors
+
+
 async def test_what_may_not_be_read_is_left_out_or_refused(own_cluster: RealCluster) -> None:
     async def look(kubeconfig: Path) -> tuple[dict[str, str], list[str]]:
         client = await KubeClient.connect(kubeconfig, time.monotonic)
