@@ -44,18 +44,30 @@ _TIME_TO_RECONNECT: Final = timedelta(seconds=TIMEOUT_SECONDS)
 
 
 class Reachability:
-    """Tracks for how long this server has been able to store changes, such as heartbeats."""
+    """Tracks for how long this server has been able to store changes, such as heartbeats.
 
-    def __init__(self, clock: Callable[[], datetime], has_etcd_trouble: Callable[[], bool]) -> None:
+    If the clock advances by more than `longest_gap` between two checks, that counts as trouble too.
+    """
+
+    def __init__(
+        self,
+        clock: Callable[[], datetime],
+        has_etcd_trouble: Callable[[], bool],
+        longest_gap: timedelta = timedelta.max,
+    ) -> None:
+        self._longest_gap = longest_gap
         self._clock = clock
         self._has_etcd_trouble = has_etcd_trouble
         self._since = clock()
+        self._checked = self._since
 
     def check(self) -> timedelta:
         """Looks for trouble with etcd, and returns the time since the last trouble or since the server's start."""
         now = self._clock()
-        if self._has_etcd_trouble():
+        if self._has_etcd_trouble() or now - self._checked > self._longest_gap:
             self._since = now
+        self._checked = now
+        self._since = min(self._since, now)  # A clock that was ahead may have been corrected.
         return now - self._since
 
     async def run(self) -> None:

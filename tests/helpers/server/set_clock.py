@@ -20,9 +20,13 @@ class SetClock:
 
     To a server, each step of this clock looks like an outage of the meter. If the test runs a meter, set `has_meter`,
     so that heartbeats never time out.
+
+    A step stands for time in which the server kept running. With `jumps`, the server takes it for a jump of its clock.
     """
 
-    def __init__(self, path: Path, start: datetime, *, has_meter: bool = False) -> None:
+    def __init__(self, path: Path, start: datetime, *, has_meter: bool = False, jumps: bool = False) -> None:
+        if jumps:
+            path.with_suffix(".jumps").touch()
         if has_meter:
             path.with_suffix(".meter").touch()
         self._path = path
@@ -52,11 +56,14 @@ class SetClock:
         return ServerProcess(data_dir, etcd_servers=etcd_url, arguments=arguments, program=program)
 
 
-def _serve(arguments: Sequence[str], clock: Clock, *, has_meter: bool) -> int:
+def _serve(arguments: Sequence[str], clock: Clock, *, has_meter: bool, jumps: bool) -> int:
     from admission.enforcement import heartbeats
     from quotaapi.cli.serve.command import run
 
-    with patch.multiple(heartbeats, TIMEOUT=_CENTURY, STOP_AFTER=_CENTURY) if has_meter else nullcontext():
+    with (
+        patch.multiple(heartbeats, TIMEOUT=_CENTURY, STOP_AFTER=_CENTURY) if has_meter else nullcontext(),
+        nullcontext() if jumps else patch("quotaapi.controllers.manager.CLOCK_JUMP", _CENTURY),
+    ):
         return run(arguments, clock)
 
 
@@ -76,7 +83,8 @@ def serve(path: str, ahead_seconds: str, command: str, *arguments: str) -> int:
 
     if command == "ui":
         return _ui(arguments, clock)
-    return _serve(arguments, clock, has_meter=Path(path).with_suffix(".meter").exists())
+    has_meter = Path(path).with_suffix(".meter").exists()
+    return _serve(arguments, clock, has_meter=has_meter, jumps=Path(path).with_suffix(".jumps").exists())
 
 
 if __name__ == "__main__":

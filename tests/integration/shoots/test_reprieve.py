@@ -160,3 +160,20 @@ async def test_a_change_of_leader_delays_nothing(tmp_path: Path, own_etcd_url: s
 
                 for project in PROJECTS:
                     await until_gone(api, project, project)
+
+
+async def test_the_clock_of_a_running_server_jumps_over_the_date(tmp_path: Path, own_etcd_url: str) -> None:
+    clock = SetClock(tmp_path / "clock", NOW, jumps=True)
+    with clock.server(tmp_path / "data", own_etcd_url, arguments=("--lifetime-grace", "30s")) as server:
+        async with server.client() as session:
+            api = Api(session)
+            await have_trials(api)
+
+            clock.set(BACK)
+
+            await until(lambda: all(f"shoots/{project}/{project}" in server.log() for project in PROJECTS))
+            assert await survivors(api) == {*PROJECTS}
+            await grant(api, "saved")
+            clock.set(BACK + MINUTE / 2)
+            await until_gone(api, "forgotten", "forgotten")
+            assert await survivors(api) == {"saved"}

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from dataclasses import dataclass, replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from functools import partial
 from typing import Any
@@ -420,3 +420,22 @@ async def test_servers_write_nothing_while_no_claim_is_about_to_stop(world: Worl
 )
 def test_a_gap_says_when_pods_may_have_stopped_spending(gap: Gap, is_said: bool) -> None:
     assert ("too high or too low" in gap.warning()) == is_said
+
+
+def test_a_jump_only_restarts_the_timer_that_has_a_longest_gap_and_a_correction_ends_it() -> None:
+    start = datetime(2030, 1, 1, tzinfo=UTC)
+    times = [start]
+    plain = Reachability(lambda: times[-1], lambda: False)
+    uptime = Reachability(lambda: times[-1], lambda: False, timedelta(minutes=1))
+
+    def check_at(seconds: int) -> tuple[float, float]:
+        times.append(start + timedelta(seconds=seconds))
+        return plain.check().total_seconds(), uptime.check().total_seconds()
+
+    assert [check_at(seconds) for seconds in (60, 9000, 9010, 70, 80)] == [
+        (60, 60),
+        (9000, 0),
+        (9010, 10),
+        (70, 0),
+        (80, 10),
+    ]
