@@ -4,11 +4,13 @@ The certificates are embedded in the file, so that it can be copied elsewhere.
 """
 
 from base64 import b64decode, b64encode
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from apis.meta.encoding import codec
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import dict_at, list_at, text_at
+from apis.meta.values import Object
 from quotaapi.apiserver.certificates.authorities import ServerCertificate
 from quotaapi.apiserver.certificates.data_dir import CertificateFiles, is_own_certificate, users_in, write_private
 from quotaapi.apiserver.options.config import Config
@@ -16,6 +18,8 @@ from quotaapi.https.pki import only_certificates
 
 _NAME = "quotaapi"
 _LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "127.0.0.1"}  # noqa: S104 -- nothing is bound here
+_EXCLUDED_BY_DATA = ("certificate-authority", "insecure-skip-tls-verify", "client-certificate", "client-key")
+"""The settings that kubectl refuses next to embedded certificates."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,23 +54,35 @@ class AdminAccess:
             )
 
     def write_kubeconfig(self) -> None:
-        """Writes the kubeconfig file, unless it is already up to date. Raises OSError on failure."""
+        """Creates the kubeconfig, or updates its address and credentials and keeps the rest. Raises OSError."""
         self.check_kubeconfig()
         trusted = only_certificates(self.ca.read_bytes())
         cluster = {"server": self.url, "certificate-authority-data": b64encode(trusted).decode()}
         user = {"client-certificate-data": _inline(self.cert), "client-key-data": _inline(self.key)}
-        content = codec.encode_yaml(
-            {
-                "apiVersion": "v1",
-                "kind": "Config",
-                "clusters": [{"name": _NAME, "cluster": cluster}],
-                "users": [{"name": "admin", "user": user}],
-                "contexts": [{"name": _NAME, "context": {"cluster": _NAME, "user": "admin"}}],
-                "current-context": _NAME,
-            }
-        )
-        if not self.kubeconfig.exists() or self.kubeconfig.read_bytes() != content:
-            write_private(self.kubeconfig, content)
+        stored = codec.decode_yaml(self.kubeconfig.read_bytes()).value if self.kubeconfig.exists() else {}
+        wanted = {
+            "apiVersion": "v1",
+            "kind": "Config",
+            "contexts": [{"name": _NAME, "context": {"cluster": _NAME, "user": "admin"}}],
+            "current-context": _NAME,
+            **stored,
+            "clusters": _with_entry(list_at(stored, "clusters"), _NAME, "cluster", cluster),
+            "users": _with_entry(list_at(stored, "users"), "admin", "user", user),
+        }
+        if wanted != stored:
+            write_private(self.kubeconfig, codec.encode_yaml(wanted))
+
+
+def _with_entry(entries: Sequence[Object], name: str, field: str, values: Object) -> list[Object]:
+    """Returns a kubeconfig's clusters or users with `values` set in the named entry, which is added if necessary."""
+
+    def updated(entry: Object) -> Object:
+        kept = {key: value for key, value in dict_at(entry, field).items() if key not in _EXCLUDED_BY_DATA}
+        return entry | {field: kept | values}
+
+    if not any(text_at(entry, "name") == name for entry in entries):
+        entries = [*entries, {"name": name}]
+    return [updated(entry) if text_at(entry, "name") == name else entry for entry in entries]
 
 
 def server_url(config: Config, port: int) -> str:

@@ -8,13 +8,15 @@ They are created at the first startup and reused afterwards.
 
 The CA is valid for ten years, and the other certificates for one year. A certificate is renewed if it has
 expired, is about to expire, or doesn't cover the bind address. This is checked at startup and while the
-server runs. The directory has mode 0700, and the files have mode 0600.
+server runs. The files have mode 0600. The directory gets mode 0700, unless it also has someone else's files.
 
 Someone else's files with these names are never overwritten, because a private key can't be recovered.
 """
 
 import ipaddress
 import os
+import re
+import stat
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -43,9 +45,11 @@ from quotaapi.https.pki import (
     renew_authority,
     subject,
 )
+from storage.etcd.embedded import is_own_directory
 
 _ADMIN = LeafTemplate(subject("admin", MASTERS), (ExtendedKeyUsageOID.CLIENT_AUTH,))
 _STORE_ID = "quotaapi-store-id"
+_OWN_NAME = re.compile(r"\.?(ca|server|admin|cluster)\.(crt|key|kubeconfig)(\.new)?|lost\+found")
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +88,7 @@ class RegistrationFiles(NamedTuple):
 def ensure_certificates(data_dir: Path, bind_address: str, clock: Callable[[], datetime]) -> CertificateFiles:
     """Creates the certificates that are missing, and renews those that need it. Raises OSError."""
     check_certificates(data_dir)
-    data_dir.mkdir(parents=True, exist_ok=True)
-    data_dir.chmod(0o700)
+    make_data_dir(data_dir)
     now = clock()
     authority = _load(data_dir, "ca")
     if authority is None or needs_renewal(authority.cert, now):
@@ -97,9 +100,41 @@ def ensure_certificates(data_dir: Path, bind_address: str, clock: Callable[[], d
 
 
 def check_certificates(data_dir: Path) -> None:
-    """Raises FileExistsError if `ensure_certificates` could overwrite someone else's file."""
+    """Raises OSError if the directory isn't safe, or `ensure_certificates` could replace the CA or someone's file."""
+    check_not_public(data_dir)
     for stem in ("ca", "server", "admin"):
         check_pair(data_dir, stem)
+    # If the first start crashed before it wrote the key, nothing relies on the CA yet.
+    is_relied_on = any((data_dir / name).exists() for name in ("server.crt", "admin.crt", "admin.kubeconfig"))
+    if is_relied_on and (data_dir / "ca.crt").exists() and _load(data_dir, "ca") is None:
+        raise OSError(
+            f"ca.key in {data_dir} is missing or damaged, so the server can't renew its certificates. Put the key "
+            "back. To create a new CA instead, delete ca.crt and ca.key, and give every client a new kubeconfig"
+        )
+
+
+def check_not_public(data_dir: Path) -> None:
+    """Raises PermissionError for a shared directory such as /tmp, in which any user could plant a CA."""
+    mode = data_dir.stat().st_mode if data_dir.is_dir() else 0
+    if mode & stat.S_IWOTH and (mode & stat.S_ISVTX or _has_other_files(data_dir)):
+        raise PermissionError(
+            f"refusing to keep keys in {data_dir}, because it is a shared directory that every user can write to. "
+            f"Use a new directory, such as --data-dir {data_dir / 'quotaapi.data'}"
+        )
+
+
+def make_data_dir(data_dir: Path) -> None:
+    """Creates the directory, and makes it private unless that would lock others out of their files. Raises OSError."""
+    data_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if not _has_other_files(data_dir):
+        data_dir.chmod(0o700)
+
+
+def _has_other_files(data_dir: Path) -> bool:
+    return not all(
+        is_own_directory(path) if path.name == "etcd" and path.is_dir() else _OWN_NAME.fullmatch(path.name)
+        for path in data_dir.iterdir()
+    )
 
 
 def check_pair(data_dir: Path, stem: str) -> None:
@@ -199,7 +234,7 @@ def _may_write(data_dir: Path, stem: str) -> bool:
     key = data_dir / f"{stem}.key"
     if not cert.exists():
         return not (os.path.lexists(cert) or os.path.lexists(key))
-    # Nothing is lost if the key is missing or corrupt.
+    # No key is lost if it is missing or corrupt.
     has_key = key.exists() and b"PRIVATE KEY" in key.read_bytes()
     return is_own_certificate(cert.read_bytes()) and (not has_key or _load(data_dir, stem) is not None)
 

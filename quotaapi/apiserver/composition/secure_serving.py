@@ -78,7 +78,7 @@ class ClusterTasks:
 
 
 def check_data_dir(config: Config) -> None:
-    """Raises FileExistsError if the server would overwrite someone else's file in its data directory."""
+    """Raises OSError if the data directory isn't safe, or the server would replace its CA or someone else's file."""
     if not config.delegated or _given_pair(config) is None:
         check_certificates(config.data_dir)
     if not config.delegated:

@@ -107,3 +107,27 @@ def test_a_backup_from_the_future_does_not_displace_the_new_one(etcd_flag: str) 
 
     *older, newest = sorted(Path().iterdir())
     assert (len(older), newest, past.exists()) == (1, future, False)
+
+
+@pytest.mark.parametrize("mode", [0o1777, 0o755], ids=oct)
+@pytest.mark.parametrize("command", ["serve", "import", "restore"])
+def test_a_shared_data_directory_and_its_etcd_log_stay_as_they_are(command: str, mode: int, etcd_flag: str) -> None:
+    def state() -> dict[Path, int]:
+        return {path: path.stat().st_mode for path in (shared, *shared.rglob("*"))}
+
+    shared = Path("shared").absolute()
+    log = shared / "etcd" / "etcd.log"
+    log.parent.mkdir(parents=True)
+    log.write_text("somebody's log")
+    shared.chmod(mode)
+    before = state()
+
+    if command == "serve":
+        server = ServerProcess(shared)
+        with pytest.raises(AssertionError, match="--data-dir"), server:
+            pass
+    else:
+        assert main(["export" if command == "import" else "backup", "file", etcd_flag]) == 0
+        assert main([command, "file", f"--data-dir={shared}"]) != 0
+
+    assert (state(), log.read_text()) == (before, "somebody's log")

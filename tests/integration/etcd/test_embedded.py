@@ -215,6 +215,7 @@ async def test_an_orphaned_etcd_on_the_same_data_is_ended(tmp_path: Path, caplog
 
 
 async def test_another_process_with_the_recorded_id_is_not_ended(tmp_path: Path) -> None:
+    (tmp_path / "lock").touch()
     bystander = subprocess.Popen(  # noqa: ASYNC220  # returns at once
         [sys.executable, "-c", "input()"], stdin=subprocess.PIPE, start_new_session=True
     )

@@ -2,7 +2,7 @@
 
 import ssl
 import stat
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -10,6 +10,7 @@ import pytest
 from cryptography import x509
 
 from apis.meta.encoding import codec
+from apis.meta.values import Object
 from quotaapi.apiserver.certificates import data_dir
 from quotaapi.apiserver.certificates.admin_kubeconfig import AdminAccess
 from quotaapi.apiserver.certificates.authorities import Authorities, ServerCertificate
@@ -146,8 +147,8 @@ def test_a_start_after_a_crash_completes_the_files(tmp_path, monkeypatch, writes
     assert authority in (None, contents(tmp_path)["ca.key"])
 
 
-@pytest.mark.parametrize("name", ["ca.key", "server.key", "admin.key"])
-def test_a_corrupt_key_is_replaced_together_with_those_that_depend_on_it(tmp_path, name) -> None:
+@pytest.mark.parametrize("name", ["server.key", "admin.key"])
+def test_a_corrupt_key_is_replaced_together_with_its_certificate(tmp_path, name) -> None:
     ensure(tmp_path)
     (tmp_path / name).write_bytes(b"garbage")
 
@@ -157,6 +158,51 @@ def test_a_corrupt_key_is_replaced_together_with_those_that_depend_on_it(tmp_pat
     client = ssl.create_default_context(cafile=str(material.ca_cert))
     client.load_cert_chain(material.admin_cert, material.admin_key)
     assert context.verify_mode is ssl.CERT_OPTIONAL
+
+
+@pytest.mark.parametrize("is_corrupt", [False, True], ids=["moved away", "corrupt"])
+def test_a_ca_without_its_key_is_only_replaced_on_request(tmp_path, is_corrupt) -> None:
+    ensure(tmp_path)
+    key = tmp_path / "ca.key"
+    key.unlink()
+    if is_corrupt:
+        key.write_bytes(b"garbage")
+    before = contents(tmp_path)
+
+    with pytest.raises(OSError, match=r"ca\.key"):
+        ensure(tmp_path)
+
+    assert contents(tmp_path) == before
+    key.unlink(missing_ok=True)
+    (tmp_path / "ca.crt").unlink()
+    ensure(tmp_path)
+    assert all(contents(tmp_path)[name] != content for name, content in before.items())
+
+
+@pytest.mark.parametrize(
+    ("mode", "other_file", "expected"),
+    [(0o755, "", 0o700), (0o777, "", 0o700), (0o777, "lost+found", 0o700), (0o755, "notes", 0o755)],
+)
+def test_a_directory_only_becomes_private_if_nobody_else_uses_it(tmp_path, mode, other_file, expected) -> None:
+    (tmp_path / other_file).touch()
+    tmp_path.chmod(mode)
+
+    for _ in range(2):
+        ensure(tmp_path)
+
+        assert stat.S_IMODE(tmp_path.stat().st_mode) == expected
+
+
+@pytest.mark.parametrize(("mode", "other_file"), [(0o1777, ""), (0o1777, "notes"), (0o777, "notes")])
+def test_a_shared_directory_in_which_anyone_could_plant_a_ca_is_refused(tmp_path, mode, other_file) -> None:
+    (tmp_path / other_file).touch()
+    tmp_path.chmod(mode)
+    before = contents(tmp_path)
+
+    with pytest.raises(OSError, match="--data-dir"):
+        ensure(tmp_path)
+
+    assert (stat.S_IMODE(tmp_path.stat().st_mode), contents(tmp_path)) == (mode, before)
 
 
 def test_a_file_that_cannot_be_used_is_named(tmp_path) -> None:
@@ -201,13 +247,7 @@ def test_the_kubeconfig_is_only_replaced_while_all_its_credentials_are_ours(tmp_
     path = tmp_path / "admin.kubeconfig"
     access = AdminAccess("https://127.0.0.1:1", made.ca_cert, made.admin_cert, made.admin_key, path)
     access.write_kubeconfig()
-    ours = path.read_bytes()
-    edited = codec.decode_yaml(ours).value
-
-    edited["contexts"][0]["context"]["namespace"] = "shop"
-    path.write_bytes(codec.encode_yaml(edited))
-    access.write_kubeconfig()
-    assert path.read_bytes() == ours
+    edited = codec.decode_yaml(path.read_bytes()).value
 
     edited["users"].append({"name": "production", "user": {"token": "irreplaceable"}})
     for content in (codec.encode_yaml(edited), b"notes", b"{"):
@@ -215,3 +255,45 @@ def test_the_kubeconfig_is_only_replaced_while_all_its_credentials_are_ours(tmp_
         with pytest.raises(FileExistsError, match=path.name):
             access.write_kubeconfig()
         assert path.read_bytes() == content
+
+
+def test_only_the_address_and_the_credentials_in_the_kubeconfig_are_rewritten(tmp_path) -> None:
+    def start(port: int, days: int) -> Object:
+        ensure(tmp_path, at=NOW + timedelta(days=days))
+        AdminAccess.of(Config(data_dir=tmp_path), port).write_kubeconfig()
+        written: Object = codec.decode_yaml(path.read_bytes()).value
+        return written
+
+    path = tmp_path / "admin.kubeconfig"
+    edited = start(port=1, days=0)
+    edited["contexts"][0]["context"]["namespace"] = "team"
+    edited["contexts"].append({"name": "other", "context": {"cluster": "tunnel", "user": "admin"}})
+    edited["current-context"] = "other"
+    edited["clusters"][0]["cluster"]["disable-compression"] = True
+    edited["clusters"].insert(0, {"name": "tunnel", "cluster": {"server": "https://localhost:9"}})
+    edited["users"][0]["user"]["as"] = "ada"
+    commented = b"# Mine.\n" + codec.encode_yaml(edited)
+    path.write_bytes(commented)
+
+    start(port=1, days=0)
+    assert path.read_bytes() == commented
+
+    renewed = start(port=2, days=340)
+    edited["clusters"][1]["cluster"]["server"] = "https://127.0.0.1:2"
+    for field, name in (("client-certificate-data", "admin.crt"), ("client-key-data", "admin.key")):
+        edited["users"][0]["user"][field] = b64encode((tmp_path / name).read_bytes()).decode()
+    assert renewed == edited
+
+
+@pytest.mark.parametrize("trust", [{"insecure-skip-tls-verify": True}, {"certificate-authority": "ca.crt"}, None])
+def test_the_kubeconfig_gets_its_ca_back_without_a_setting_that_excludes_it(tmp_path, trust) -> None:
+    ensure(tmp_path)
+    access = AdminAccess.of(Config(data_dir=tmp_path), 1)
+    access.write_kubeconfig()
+    ours = codec.decode_yaml(access.kubeconfig.read_bytes()).value
+    clusters = trust and [{"name": "quotaapi", "cluster": {"server": access.url, **trust}}]
+    access.kubeconfig.write_bytes(codec.encode_yaml(ours | {"clusters": clusters}))
+
+    access.write_kubeconfig()
+
+    assert codec.decode_yaml(access.kubeconfig.read_bytes()).value == ours
