@@ -89,17 +89,17 @@ async def refuse_replacing_certificate(
     advice = (
         "Nothing was changed.\nTo keep the certificate, pass its CAs with --ca-file. To generate one instead, first"
     )
+    remove_bundle = f"remove the caBundle with `kubectl edit apiservice {VERSION}.{GROUP}`"
     restart = "If you started the server with your certificate's files, restart it without them afterwards."
     if (found.cert or found.key) and not is_issued_here(found):
         raise RegistrationFailed(
             f"Secret {location.namespace}/{SERVING_SECRET} has a certificate that quotaapi didn't issue. "
-            f"{advice} delete the Secret. {restart}"
+            f"{advice} delete the Secret, and {remove_bundle}. {restart}"
         )
-    # A server outside the cluster needs no Secret, so only the APIService shows whose certificate it uses.
+    # A server can get its certificate from elsewhere, and then only the APIService shows whose it is.
     registered = await find(client, path_of(api_service(location, b"")))
     bundle = b64decode(text_at(registered, "spec", "caBundle"))
-    if location.external_name and bundle and not is_own_certificate(bundle):
+    if bundle and not is_own_certificate(bundle):
         raise RegistrationFailed(
-            f"the APIService's caBundle has a CA that quotaapi didn't create. {advice} remove the caBundle with "
-            f"`kubectl edit apiservice {VERSION}.{GROUP}`. {restart}"
+            f"the APIService's caBundle has a CA that quotaapi didn't create. {advice} {remove_bundle}. {restart}"
         )
