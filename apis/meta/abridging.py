@@ -3,13 +3,15 @@
 from collections.abc import Sequence
 from typing import Final
 
+_MAX_CHARACTERS: Final = 16_384
+"""The longest text that `shortened` leaves alone. It has room for a few values that were already cut off."""
 _KEPT_CHARACTERS: Final = 2048
 """How much `shortened` keeps at each end of a text."""
 
 
 def shortened(text: str) -> str:
     """Leaves out the middle of a very long text, such as one that quotes a key as long as the request body."""
-    return text if len(text) <= 2 * _KEPT_CHARACTERS else f"{text[:_KEPT_CHARACTERS]}...{text[-_KEPT_CHARACTERS:]}"
+    return text if len(text) <= _MAX_CHARACTERS else f"{text[:_KEPT_CHARACTERS]}...{text[-_KEPT_CHARACTERS:]}"
 
 
 def abridged(texts: Sequence[str], most: int, *, total: int = 0) -> list[str]:
