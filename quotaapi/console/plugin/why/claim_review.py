@@ -1,24 +1,28 @@
 """Checks QuotaClaims and Shoots, which the server charges itself, without a meter."""
 
-from typing import cast
+from typing import Final, cast
 
 from admission.quota.model.usage import decode, difference
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, canonical_name
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.quotaclaim import binding_of, charged_of
-from apis.garden.v1beta1.quotas.refusal_causes import QUOTA_EXCEEDED, objections_of, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import OBJECTION, QUOTA_EXCEEDED, objections_of, shortages_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.group import GROUP
 from apis.meta.types.quantity import NANOS, nanos_of
-from apis.meta.unstructured import dict_at, text_at
+from apis.meta.unstructured import dict_at, group_of, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import new_object
 from quotaapi.console.model.headroom import headroom_of
 from quotaapi.console.plugin.session import Session
-from quotaapi.console.plugin.why.manifest import name_of, title_of
+from quotaapi.console.plugin.why.lookup import Lookup
+from quotaapi.console.plugin.why.manifest import is_contained, name_of, title_of
 from quotaapi.console.plugin.why.needs import Doubt, Need
 from quotaapi.kube.errors import Refused
+
+_PREREQUISITES: Final = frozenset({GROUP, "admissionregistration.k8s.io", "Namespace", "Secret"})
+"""The API groups and kinds of the objects that decide whether a Shoot is admitted."""
 
 
 def is_charged_directly(obj: Object) -> bool:
@@ -32,15 +36,19 @@ async def review_charged(session: Session, obj: Object) -> Object:
     return {"status": await _review_claim(session, obj)}
 
 
-async def need_of_charged(session: Session, obj: Object) -> Need:
+async def need_of_charged(lookup: Lookup, obj: Object) -> Need:
     """Returns what a Shoot or a claim adds to the rest of its file. Raises KubeError."""
+    session = lookup.session.within(own_namespace(obj))
     need = Need(title_of(obj), session.namespace)
     status = (await review_charged(session, obj))["status"]
     causes = status.get("causes", ())
     if shortages_of(causes) or objections_of(causes):
         need.causes += (cause for cause in causes if cause.get("reason") != QUOTA_EXCEEDED)
     elif not status["allowed"]:
-        need.doubts.append(Doubt(status["reason"]))
+        if titles := await _changed_prerequisites(lookup):
+            need.doubts.append(Doubt(f"{status['reason']}. {', '.join(titles)} may change that."))
+        else:
+            need.causes.append({"reason": OBJECTION, "message": f"{need.title}: {status['reason']}"})
     for quota in status.get("quotas", ()):
         need.bound_quotas.add(QuotaRef(quota["namespace"], quota["name"]))
         for name, amounts in quota["metrics"].items():
@@ -53,6 +61,19 @@ async def need_of_charged(session: Session, obj: Object) -> Need:
         need.final.update(difference(charge, decode(charged_of(stored))) if stored else charge | {CLAIM_COUNT: NANOS})
     need.enforced.update(need.final)
     return need
+
+
+async def _changed_prerequisites(lookup: Lookup) -> list[str]:
+    """Returns the titles of the file's new and changed objects that can end a Shoot's refusal, such as its binding."""
+    titles = []
+    for obj in lookup.manifest.objects:
+        if is_charged_directly(obj) or _PREREQUISITES.isdisjoint((group_of(obj), obj["kind"])):
+            continue
+        # A manifest gives even a cluster-scoped object a namespace.
+        given = obj | {"metadata": {key: value for key, value in obj["metadata"].items() if key != "namespace"}}
+        if not is_contained(given, await lookup.stored_version(obj)):
+            titles.append(title_of(obj))
+    return titles
 
 
 async def _review_claim(session: Session, claim: Object) -> Object:

@@ -79,7 +79,7 @@ async def _needs(lookup: Lookup, *, is_stored: bool) -> list[Need]:
     for obj in objects:
         with _malformed(title_of(obj)):
             if is_charged_directly(obj):
-                needs.append(await need_of_charged(lookup.session.within(own_namespace(obj)), obj))
+                needs.append(await need_of_charged(lookup, obj))
             else:
                 needs += await (review.of_stored(obj) if is_stored else review.of_manifest(obj))
     return needs

@@ -17,6 +17,7 @@ from quotaapi.console.plugin.why.lookup import Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import is_contained, title_of
 from quotaapi.console.plugin.why.needs import Doubt, Need
 from quotaapi.console.plugin.why.pricing import WITH_AMOUNTS, Pricing, built_in_usage, is_custom
+from quotaapi.console.plugin.why.slips import is_unknown_kind, slips_in
 from quotaapi.console.plugin.why.workload_review import WorkloadReview
 
 _PASSIVE: Final = frozenset(
@@ -68,6 +69,7 @@ class ObjectReview:
         """Returns what an object in the file needs. Raises KubeError."""
         resource = await self._lookup.type_of(obj)
         need = Need(title_of(obj), own_namespace(obj))
+        need.doubts += map(Doubt, await self._slips(resource, obj))
         stored = await self._lookup.stored_version(obj)
         if stored and workloads.hooks_of(obj):  # Helm deletes a hook, and creates it again.
             need.timing, need.condition = workloads.timing_of(obj, is_upgrade=self._is_upgrade)
@@ -84,6 +86,15 @@ class ObjectReview:
         pods = Need(need.title, need.namespace, *workloads.timing_of(obj, is_upgrade=self._is_upgrade))
         return [need, *await self._with_pods(pods, obj, stored)]
 
+    async def _slips(self, resource: ResourceType, obj: Object) -> list[str]:
+        """Returns the mistakes in an object that no dry run will report."""
+        is_standalone = await self._lookup.is_standalone()
+        group = group_of(obj)
+        may_be_misspelled = is_unknown_kind(obj) if is_standalone else "." not in group
+        if not resource.is_served and (may_be_misspelled or group == GROUP):
+            return [f'there is no kind "{obj["kind"]}" in version "{resource.api_version}".']
+        return list(slips_in(obj)) if is_standalone or await self._lookup.is_new(own_namespace(obj)) else []
+
     async def _create(self, need: Need, resource: ResourceType, obj: Object) -> Object:
         """Adds the charge of a new object, and returns the object as it would be stored."""
         # The file may have been exported from a cluster.
@@ -96,8 +107,6 @@ class ObjectReview:
             price.failure = None  # For example, the role `edit` can't create Roles.
         need.final.update(price.usage)
         await self._pricing.add_findings(need, price, obj["kind"], 1)
-        if not resource.is_served and "." not in group_of(obj) and not await self._lookup.is_standalone():
-            need.doubts.append(Doubt(f'the cluster has no kind "{obj["kind"]}" in version "{resource.api_version}".'))
         return price.admitted or obj
 
     async def _update(self, need: Need, resource: ResourceType, obj: Object, stored: Object) -> Object:
