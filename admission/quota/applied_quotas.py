@@ -4,6 +4,7 @@ An AppliedQuota shows one quota that applies to the namespace, with the same num
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from operator import itemgetter
 
 from admission.quota.charged_kind import ChargedKinds
 from admission.quota.dependencies import Dependencies
@@ -23,6 +24,7 @@ from apis.garden.storage_keys import (
     split_object_key,
 )
 from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.quotas.appliedquota import APPLIED_QUOTA, MAX_PERCENT
 from apis.garden.v1beta1.quotas.budget import WhenSpent, falls_back_to_deny
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
@@ -33,6 +35,8 @@ from apis.meta.types.units import ZERO
 from apis.meta.values import Object
 
 _USAGES = resource_prefix(QUOTA_USAGE.plural)
+_KINDS = {plural: kind for kind, plural in BINDING_PLURALS.items()}
+_BY_NAME = itemgetter("name", "kind")
 _FROM_SPEC = ("scope", "metrics", "budget", "action", "clusterLifetimeDays", "machineTypes", "warnAtPercent", "contact")
 
 
@@ -47,8 +51,8 @@ class AppliedQuotas:
         self._kinds = kinds
         self._views = views
         self._dependencies = dependencies
-        self._bindings: dict[str, set[str]] = {}
-        self._terminating: dict[str, set[str]] = {}
+        self._bindings: dict[str, list[Object]] = {}
+        """The entries of `status.bindingRefs`, by the key of their quota."""
         self._usages: dict[str, Record] = {}
         self.selection = Selection(namespace)
 
@@ -68,12 +72,11 @@ class AppliedQuotas:
         if record.key.startswith((_USAGES, IDLE_SPENDING)):
             self._usages[record.key] = record
             return
-        _, _, name = split_object_key(record.key)
+        plural, _, name = split_object_key(record.key)
         binding = self._views.binding(record)
+        reference = {"kind": _KINDS[plural], "name": name, **({"terminating": True} if binding.terminating else {})}
         for key in binding.quota_keys:
-            self._bindings.setdefault(key, set()).add(name)
-            if binding.terminating:
-                self._terminating.setdefault(key, set()).add(name)
+            self._bindings.setdefault(key, []).append(reference)
 
     def _in_force(self, quotas: Mapping[str, Record]) -> Iterator[QuotaView]:
         """Yields the quotas that the namespace's bindings refer to, and the quotas that select the namespace."""
@@ -93,9 +96,11 @@ class AppliedQuotas:
         for target in sorted(targets, key=lambda target: target.usage):
             quota = quotas[target.quota]
             account = stored_account(quota, self._namespace, self._usages, self._views, self._dependencies)
-            bindings = [] if account.quota.selects else sorted(self._bindings[target.quota])
-            status = _status(account, bindings, self._kinds)
-            if bindings and (terminating := self._terminating.get(target.quota)):
+            bindings = [] if account.quota.selects else sorted(self._bindings[target.quota], key=_BY_NAME)
+            status = _status(account, sorted({binding["name"] for binding in bindings}), self._kinds)
+            if bindings:
+                status["bindingRefs"] = bindings
+            if terminating := {binding["name"] for binding in bindings if "terminating" in binding}:
                 status["terminatingBindings"] = sorted(terminating)
             yield _object(account, quota.object(), status)
 

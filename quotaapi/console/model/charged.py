@@ -21,6 +21,7 @@ from apis.garden.v1beta1.metering.quotaclaim import RUNNING
 from apis.garden.v1beta1.wire.quotaclaim import RawObjectRef
 from apis.garden.v1beta1.wire.usagereport import RawChargedObject
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
+from quotaapi.console.model.bindings import BindingRef
 from quotaapi.console.model.report_values import Amounts
 from quotaapi.console.model.usage_values import UsageRow
 
@@ -71,6 +72,10 @@ class ChargedObject:
     binding: str = ""
     place: str = ""
     shoot: str = ""
+
+    @property
+    def binding_ref(self) -> BindingRef:
+        return BindingRef(self.item.get("bindingKind", ""), self.binding)
 
     @property
     def link(self) -> str:

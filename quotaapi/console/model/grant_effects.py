@@ -11,7 +11,7 @@ run.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from apis.garden.v1beta1.common.amounts import in_one_unit, parsed_nanos, readable
+from apis.garden.v1beta1.common.amounts import decimal_text, in_one_unit, is_size, parsed_nanos, readable
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
@@ -22,7 +22,7 @@ from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.model.headroom import bindings_of
+from quotaapi.console.model.bindings import binding_refs
 from quotaapi.console.model.limits import AppliedLimit, applied_limits, is_shared
 from quotaapi.console.text.names import metric_word, quota_name_of
 
@@ -103,11 +103,11 @@ def companions(quota: RawAppliedQuota, applied: Sequence[RawAppliedQuota]) -> li
     An object that fits into `quota` can still be refused by one of them. A quota is only left out if both it
     and `quota` apply through bindings, and they have no binding in common.
     """
-    own = bindings_of(quota)
+    own = binding_refs(quota).keys()
     return [
         other
         for other in applied
-        if quota_of(other) != quota_of(quota) and (not own or not bindings_of(other) or own & bindings_of(other))
+        if quota_of(other) != quota_of(quota) and (not own or not binding_refs(other) or own & binding_refs(other))
     ]
 
 
@@ -122,15 +122,23 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
             continue
         noun = metric_noun(name, metrics)
         singular = amount == "1" and metric_title(name) != name
-        parts.append(f"{readable(name, amount)} more {noun.removesuffix('s') if singular else noun}")
+        parts.append(
+            f"{_without_millis(name, readable(name, amount))} more {noun.removesuffix('s') if singular else noun}"
+        )
     for name, amount in sorted(budget.items()):
         if name == COST:
             parts.append(f"{readable(COST, amount)}{unit_suffix(COST, currency)} more budget")
         else:
-            parts.append(f"{amount} more {metric_noun(name, budget, 'hours')}")
+            parts.append(f"{_without_millis(name, amount)} more {metric_noun(name, budget, 'hours')}")
     if days := terms.get("additionalLifetimeDays"):
         parts.append(f"{days} more {'day' if days == 1 else 'days'} of lifetime")
     return ", ".join(parts)
+
+
+def _without_millis(metric: str, amount: str) -> str:
+    """Writes an amount such as `2500m` as `2.5`, which is how the limits beside it are shown."""
+    nanos = parsed_nanos(amount)
+    return decimal_text(nanos) if nanos and amount.endswith("m") and not is_size(metric) else amount
 
 
 def _budgets_as_limits(quotas: Iterable[RawAnyQuota]) -> list[AppliedLimit]:

@@ -8,7 +8,7 @@ An object must fit into all of these quotas, so the quota with the least headroo
 namespace with several bindings can have a different remaining amount for each.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
@@ -20,6 +20,7 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
+from quotaapi.console.model.bindings import BindingRef, binding_refs
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits, is_requestable
 from quotaapi.console.text.names import quota_name_of
 
@@ -44,14 +45,14 @@ class Headroom:
     def lifetime(self) -> tuple[int, str] | None:
         """The maximum lifetime of a cluster as (days, quota name), or None if there is no maximum.
 
-        The named quota is the one that sets the maximum.
+        The named quota is the one that sets the maximum. If several do, one that no request can raise is named.
         """
-        lifetimes = (
-            (days, quota_name_of(quota))
+        lifetimes = sorted(
+            (days, is_requestable(quota), quota_name_of(quota))
             for quota in self.quotas
             if (days := quota["status"].get("clusterLifetimeDays"))
         )
-        return min(lifetimes, default=None)
+        return next(((days, name) for days, _, name in lifetimes), None)
 
     @property
     def spent(self) -> list[AppliedBudget]:
@@ -78,42 +79,54 @@ def bindings_of(quota: RawAppliedQuota) -> set[str]:
     return set(quota["status"].get("bindings") or ())
 
 
-def headroom_of(applied: Sequence[RawAppliedQuota], binding: str = "", bindings: Iterable[Object] = ()) -> Headroom:
+def headroom_of(
+    applied: Sequence[RawAppliedQuota], binding: str = "", bindings: Iterable[Object] = (), *, kind: str = ""
+) -> Headroom:
     """Returns a namespace's remaining quota for one binding.
 
-    `binding` is the binding's name. If it is empty, the result is for objects that use no binding.
+    `binding` is the binding's name, and `kind` its kind. Without a name, the result is for objects that use no binding.
 
     `applied` and `bindings` are the namespace's AppliedQuotas and bindings. `bindings` may be omitted if the
     user can't read them.
     """
-    quotas = [quota for quota in applied if binding in bindings_of(quota) or not bindings_of(quota)]
+    own = BindingRef(kind, binding)
+    quotas = [quota for quota in applied if own.is_under(quota) or not binding_refs(quota)]
+    existing = {quota_of(quota) for quota in applied}
+    ending = (ref for quota in quotas for ref, is_ending in binding_refs(quota).items() if is_ending)
+    closed = any(map(own.matches, ending)) or any(
+        is_terminating(obj) or not existing.issuperset(quotas_of(obj))
+        for obj in bindings
+        if own.matches(BindingRef.to(obj))
+    )
+    return Headroom([binding] if binding else [], quotas, _tightest_limits(quotas), closed)
+
+
+def _tightest_limits(quotas: Sequence[RawAppliedQuota]) -> list[AppliedLimit]:
     tightest: dict[str, AppliedLimit] = {}
     # If two limits have the same headroom, the shared one is reported, because raising the other would not
     # help.
     for applied_limit in sorted(applied_limits(quotas), key=lambda limit: (limit.left_nanos, not limit.shared)):
         tightest.setdefault(applied_limit.metric, applied_limit)
-    existing = {quota_of(quota) for quota in applied}
-    closed = any(binding in quota["status"].get("terminatingBindings", ()) for quota in quotas) or any(
-        is_terminating(obj) or not existing.issuperset(quotas_of(obj))
-        for obj in bindings
-        if obj["metadata"]["name"] == binding
-    )
-    limits = [tightest[metric] for metric in sorted(tightest)]
-    return Headroom([binding] if binding else [], quotas, limits, closed)
+    return [tightest[metric] for metric in sorted(tightest)]
 
 
 def headroom_by_binding(applied: Sequence[RawAppliedQuota], bindings: Sequence[Object] = ()) -> list[Headroom]:
     """Returns a namespace's remaining quota for each of its bindings.
 
-    To keep the list short, bindings with the same quotas share one entry.
+    To keep the list short, bindings with the same quotas share one entry. Bindings that have the same name are
+    listed as `Kind/name`.
 
     If there are several entries, a metric that no binding's quotas limit would look the same in all of them.
     Such metrics are moved to a final entry, which has no bindings.
     """
-    names = {binding["metadata"]["name"] for binding in bindings}.union(*map(bindings_of, applied))
+    stored = set(map(BindingRef.to, bindings))
+    refs = stored | {ref for quota in applied for ref in binding_refs(quota) if not any(map(ref.matches, stored))}
+    namesakes = Counter(ref.name for ref in refs)
     groups: defaultdict[object, list[Headroom]] = defaultdict(list)
-    for name in sorted(names):
-        one = headroom_of(applied, name, bindings)
+    for kind, name in sorted(refs, key=lambda ref: (ref.name, ref.kind)):
+        one = headroom_of(applied, name, bindings, kind=kind)
+        if namesakes[name] > 1:
+            one = replace(one, bindings=[f"{kind}/{name}"])
         groups[one.closed, *map(quota_of, one.quotas)].append(one)
     found = [replace(group[0], bindings=[headroom.bindings[0] for headroom in group]) for group in groups.values()]
     if not applied or (len(found) == 1 and not found[0].closed):
@@ -129,19 +142,33 @@ def headroom_by_binding(applied: Sequence[RawAppliedQuota], bindings: Sequence[O
     return [*found, rest] if rest.limits or not found else found
 
 
+def lifetimes_under(quota: RawAppliedQuota, applied: Sequence[RawAppliedQuota]) -> list[tuple[int, str]]:
+    """Returns the different values of `Headroom.lifetime` among the clusters under a quota, shortest first."""
+    refs = binding_refs(quota) or {ref for other in applied for ref in binding_refs(other)} or [BindingRef("", "")]
+    found = (headroom_of(applied, name, kind=kind).lifetime for kind, name in refs)
+    return sorted(set(filter(None, found)))
+
+
 def quota_to_request(found: Iterable[Headroom]) -> str:
     """Suggests which quota a namespace should ask to have raised.
 
     It looks at the tightest limits and at all budgets, and picks the quota with the highest percentage used.
-    Returns that quota's `namespace/name`, or "" if none of the quotas can be raised by a request.
+    A quota that only warns comes last. Returns that quota's `namespace/name`, or "" if none of the quotas can be
+    raised by a request.
     """
-    usable = [headroom for headroom in found if not headroom.closed]
+    usable = [headroom.quotas for headroom in found if not headroom.closed]
+    refusing = [[quota for quota in quotas if action_of(quota) is Action.DENY] for quotas in usable]
+    return _fullest_requestable(refusing) or _fullest_requestable(usable)
+
+
+def _fullest_requestable(groups: Sequence[Sequence[RawAppliedQuota]]) -> str:
+    """Picks among groups of quotas. The quotas of a group apply to the same objects."""
     restrictions: list[AppliedLimit | AppliedBudget] = []
-    for headroom in usable:
-        restrictions += (*headroom.limits, *applied_budgets(headroom.quotas))
+    for group in groups:
+        restrictions += (*_tightest_limits(group), *applied_budgets(group))
     restrictions.sort(key=lambda restriction: restriction.percent, reverse=True)
     quotas = [restriction.quota for restriction in restrictions]
-    quotas += (quota for headroom in usable for quota in headroom.quotas)
+    quotas += (quota for group in groups for quota in group)
     return next((quota_name_of(quota) for quota in quotas if is_requestable(quota)), "")
 
 

@@ -9,12 +9,11 @@ from admission.shoots.budget_expiration import annotations_of, deadlines_of
 from admission.shoots.lifetimes import end_of_life, expiration_of
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
-from apis.garden.v1beta1.gardener.shoot import CREATION_TIME
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, binding_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.times import parse_rfc3339
-from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.model.headroom import bindings_of
+from quotaapi.console.model.bindings import BindingRef
 from quotaapi.console.model.limits import is_requestable
 
 
@@ -46,7 +45,7 @@ def bounds_of(shoot: Object, applied: Sequence[RawAppliedQuota]) -> list[Bound]:
     began = parse_rfc3339(shoot["metadata"]["creationTimestamp"])
     with suppress(ValueError):
         began = min(began, parse_rfc3339(annotations.get(CREATION_TIME, "")))
-    binding = text_at(shoot, "spec", "cloud", "secretBindingRef", "name")
+    binding = BindingRef(*binding_of(shoot))
     requestable = {quota_of(applied_quota) for applied_quota in applied if is_requestable(applied_quota)}
     budgets = [
         Bound(quota, deadline, requestable=quota in requestable)
@@ -55,9 +54,10 @@ def bounds_of(shoot: Object, applied: Sequence[RawAppliedQuota]) -> list[Bound]:
     lifetimes = [
         Bound(quota_of(applied_quota), end_of_life(began, days).astimezone(UTC), days, is_requestable(applied_quota))
         for applied_quota in applied
-        if binding in bindings_of(applied_quota) and (days := applied_quota["status"].get("clusterLifetimeDays"))
+        if binding.is_under(applied_quota) and (days := applied_quota["status"].get("clusterLifetimeDays"))
     ]
-    return sorted([*budgets, *lifetimes], key=lambda bound: bound.latest)
+    # If two quotas allow the same time and a request can't raise one of them, raising the other wouldn't help.
+    return sorted([*budgets, *lifetimes], key=lambda bound: (bound.latest, bound.requestable))
 
 
 def extension_start(shoot: Object, now: datetime) -> datetime | None:

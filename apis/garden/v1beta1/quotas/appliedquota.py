@@ -25,7 +25,7 @@ from apis.meta.columns import AGE, text_cell
 from apis.meta.resource import Column, Resource
 from apis.meta.schema.common_fields import conditions
 from apis.meta.schema.schema import Schema
-from apis.meta.schema.structural import Integer, ListOf, ListType, String, Struct
+from apis.meta.schema.structural import Boolean, Integer, ListOf, ListType, String, Struct
 from apis.meta.storage.record import Header
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -112,6 +112,18 @@ _STATUS = Struct(
             "the quota selects the namespace.",
             items=String(),
             semantics=ListType.SET,
+        ),
+        "bindingRefs": ListOf(
+            doc="The `bindings` with their kinds, because bindings of different kinds can have the same name. "
+            "Absent if the quota selects the namespace.",
+            items=Struct(
+                fields={
+                    "kind": String(doc="The kind of the binding."),
+                    "name": String(doc="The name of the binding."),
+                    "terminating": Boolean(doc="True if the binding is being deleted, and otherwise absent."),
+                },
+                required=("kind", "name"),
+            ),
         ),
         "terminatingBindings": ListOf(
             doc="The bindings that are being deleted. Usage cannot increase through these "

@@ -68,6 +68,12 @@ class RawAppliedQuotaSpec(TypedDict, total=False):
     warnAtPercent: int
 
 
+class RawAppliedBinding(TypedDict, total=False):
+    kind: Required[str]
+    name: Required[str]
+    terminating: bool
+
+
 class RawAppliedQuotaStatus(TypedDict, total=False):
     hard: RawAmounts
     clusterLifetimeDays: int
@@ -78,6 +84,7 @@ class RawAppliedQuotaStatus(TypedDict, total=False):
     percent: int
     conditions: list[RawCondition]
     bindings: list[str]
+    bindingRefs: list[RawAppliedBinding]
     terminatingBindings: list[str]
     shoots: int
     quotaclaims: int

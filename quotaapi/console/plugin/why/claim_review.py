@@ -103,5 +103,6 @@ async def quotas_of_claim(session: Session, claim: Object) -> list[RawAppliedQuo
     These are the quotas that select the claim's namespace. If the claim names a binding to a cloud account,
     the quotas listed in that binding are included too.
     """
-    _, binding = binding_of(claim) or ("", "")
-    return list(headroom_of(cast("list[RawAppliedQuota]", await session.list("appliedquotas")), binding).quotas)
+    kind, binding = binding_of(claim) or ("", "")
+    applied = cast("list[RawAppliedQuota]", await session.list("appliedquotas"))
+    return list(headroom_of(applied, binding, kind=kind).quotas)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quotaapi.console.model.grant_effects import increases
+from quotaapi.console.model.grant_effects import increases, more_text
 from tests.helpers.facts import mentions
 from tests.helpers.objects.applied_quotas import applied, decided
 from tests.helpers.objects.builders import a_request
@@ -53,3 +53,7 @@ def test_terms_that_the_api_refuses_have_no_effect() -> None:
     terms = {"metrics": {"gpu": "many", "cpu": "1"}}
 
     assert increases(decided(REQUEST), terms, [SHARE]) == []
+
+
+def test_a_fraction_is_written_like_the_limits_beside_it() -> None:
+    assert more_text({"metrics": {"cpu": "2500m"}}) == "2.5 more CPUs"

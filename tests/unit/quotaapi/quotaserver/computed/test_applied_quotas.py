@@ -91,6 +91,7 @@ async def test_a_secret_quota_shows_the_total_and_the_own_part(served: Served) -
         "percent": 53,
         "clusterLifetimeDays": 14,
         "bindings": ["binding"],
+        "bindingRefs": [{"kind": "CrossSecretBinding", "name": "binding"}],
         "shoots": 1,
         "quotaclaims": 0,
     }

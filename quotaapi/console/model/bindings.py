@@ -1,0 +1,36 @@
+"""Identifies the bindings of a namespace. A name isn't enough, because there are three kinds of binding."""
+
+from typing import NamedTuple
+
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.meta.values import ReadOnlyObject
+
+
+class BindingRef(NamedTuple):
+    """The kind and the name of a binding. If the kind is unknown, it is empty, and matches every kind."""
+
+    kind: str
+    name: str
+
+    @classmethod
+    def to(cls, binding: ReadOnlyObject) -> "BindingRef":
+        return cls(binding["kind"], binding["metadata"]["name"])
+
+    def matches(self, other: "BindingRef") -> bool:
+        return self.name == other.name and (self.kind == other.kind or "" in (self.kind, other.kind))
+
+    def is_under(self, quota: RawAppliedQuota) -> bool:
+        """Reports whether this binding lists a quota."""
+        return any(map(self.matches, binding_refs(quota)))
+
+
+def binding_refs(quota: RawAppliedQuota) -> dict[BindingRef, bool]:
+    """Returns the bindings through which a quota applies to a namespace, each with whether it is being deleted.
+
+    The result is empty if the quota selects the namespace by its labels instead.
+    """
+    status = quota["status"]
+    if "bindingRefs" in status:
+        return {BindingRef(ref["kind"], ref["name"]): ref.get("terminating", False) for ref in status["bindingRefs"]}
+    # The plugin can be newer than the server.
+    return {BindingRef("", name): name in status.get("terminatingBindings", ()) for name in status.get("bindings", ())}
