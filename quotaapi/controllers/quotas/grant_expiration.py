@@ -40,8 +40,8 @@ async def _expire(context: ControllerContext, request: Record) -> Again:
     return None
 
 
-async def end_request(context: ControllerContext, record: Record) -> None:
-    """Sets a QuotaRequest's phase to `Expired`.
+async def end_request(context: ControllerContext, record: Record, why: str = "") -> None:
+    """Sets a QuotaRequest's phase to `Expired`. `why` replaces the usual message of its conditions.
 
     It leaves the QuotaRequest unchanged if its status or its end time has changed since `record` was read.
     """
@@ -50,7 +50,7 @@ async def end_request(context: ControllerContext, record: Record) -> None:
     def ended(request: Object) -> Object:
         if _terms(request) != seen:
             return request
-        return {**request, "status": expired_status(request["status"], context.clock())}
+        return {**request, "status": expired_status(request["status"], context.clock(), why)}
 
     await context.patch(USER, record.key, ended, subresource="approval")
     _log.info("%s has expired", record.key)

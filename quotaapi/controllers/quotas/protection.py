@@ -67,7 +67,7 @@ async def _release(context: ControllerContext, key: str) -> None:
             return
         path = f"{namespace}/{name}"
         grants = context.reader.by_index(QUOTA_REQUEST.plural, "grantedQuota", path)
-        await for_each(grants, partial(end_request, context))
+        await for_each(grants, partial(end_request, context, why="The grant ended because its quota was deleted"))
     elif any(references.users_of(key, charged, 1) for charged in CHARGED_KINDS):
         return
     await context.patch(USER, key, _unprotected)

@@ -13,7 +13,7 @@ from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.quotas.budget import additional_budget, budget_errors, budget_metrics
 from apis.garden.v1beta1.quotas.quota_fields import MAX_LIFETIME_DAYS
 from apis.garden.v1beta1.quotas.quotarequest import raises_nothing, terms_text
-from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, GRANTED, phase_fields
+from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED, GRANTED, REVOKED, outcome_of, phase_fields
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
 from apis.meta.schema.schema import Schema
@@ -73,15 +73,17 @@ def status_of(decision: Object, request: Object, *, by: str, now: datetime) -> O
     if "requestedBy" in before:
         status["requestedBy"] = before["requestedBy"]
     phase = DENIED
-    summary = f"Denied by {by}"
+    reason = REVOKED if outcome_of(before) in (GRANTED, REVOKED) else DENIED
+    summary = f"{reason} by {by}"
     if decision["decision"] == GRANT:
         status["granted"] = granted_terms(decision, request)
         phase = GRANTED
+        reason = GRANTED
         summary = f"Granted by {by} ({terms_text(status, 'granted')})"
     if message := decision.get("message"):
         status["message"] = message
         summary += f": {message}"
-    return phase_fields(before, phase, summary, time) | status
+    return phase_fields(before, phase, summary, time, reason) | status
 
 
 def granted_terms(decision: Object, request: ReadOnlyObject) -> Object:

@@ -96,11 +96,11 @@ def _initial_status(user: str, timestamp: str) -> Object:
     return {**phase_fields({}, PENDING, "Waiting for approval", timestamp), "requestedBy": user}
 
 
-def expired_status(status: Object, now: datetime) -> Object:
-    """Returns the new status for a pending or granted QuotaRequest that has expired."""
+def expired_status(status: Object, now: datetime, why: str = "") -> Object:
+    """Returns the new status for a pending or granted QuotaRequest that has expired. `why` explains an early end."""
     message = "The grant has ended" if "granted" in status else "The request expired before it was approved or denied"
     kept = {name: value for name, value in status.items() if name != "granted"}
-    return kept | phase_fields(status, EXPIRED, message, format_rfc3339(now))
+    return kept | phase_fields(status, EXPIRED, why or message, format_rfc3339(now))
 
 
 def raises_nothing(terms: Mapping[str, Any]) -> bool:

@@ -15,6 +15,9 @@ GRANTED: Final = "Granted"
 DENIED: Final = "Denied"
 EXPIRED: Final = "Expired"
 
+REVOKED: Final = "Revoked"
+"""The reason of the conditions if a request was denied after it had been granted. Any other reason is the phase."""
+
 _STATUSES: Final = {
     PENDING: {GRANTED: "Unknown", "Reconciling": "True"},
     GRANTED: {GRANTED: "True"},
@@ -26,7 +29,13 @@ _STATUSES: Final = {
 _MAX_MESSAGE_LENGTH: Final = 256
 
 
-def phase_fields(before: Mapping[str, Any], phase: str, message: str, timestamp: str) -> Object:
+def outcome_of(status: Mapping[str, Any]) -> str:
+    """Returns the phase in a QuotaRequest's status, or `REVOKED` if its grant was taken back."""
+    is_revoked = any(condition.get("reason") == REVOKED for condition in status.get("conditions", ()))
+    return REVOKED if is_revoked else status.get("phase", "")
+
+
+def phase_fields(before: Mapping[str, Any], phase: str, message: str, timestamp: str, reason: str = "") -> Object:
     """Returns the `phase` and `conditions` status fields for a QuotaRequest that enters `phase`.
 
     `before` is its previous status, and `timestamp` is the current time in RFC 3339 format.
@@ -43,7 +52,7 @@ def phase_fields(before: Mapping[str, Any], phase: str, message: str, timestamp:
             "status": value,
             "lastTransitionTime": since.get((name, value), timestamp),
             "lastUpdateTime": timestamp,
-            "reason": phase,
+            "reason": reason or phase,
             "message": message,
         }
         for name, value in _STATUSES[phase].items()

@@ -6,6 +6,7 @@ from typing import Any, Final
 from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
 from apis.garden.v1beta1.quotas.enforcement import COUNTED_BY_CLIENTS, enforced_despite_warn, enforcement_of
+from apis.garden.v1beta1.quotas.quotarequest_conditions import outcome_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import is_terminating, own_namespace, text_at
@@ -36,7 +37,7 @@ def _terms(terms: ReadOnlyObject, currency: str) -> str:
 def _decision(request: RawQuotaRequest, currency: str) -> Cell:
     phase = request["status"]["phase"]
     granted = request["status"].get("granted", {})
-    return Cell(phase, note=_terms(granted, currency), level=_PHASE_LEVELS.get(phase, ""))
+    return Cell(outcome_of(request["status"]), note=_terms(granted, currency), level=_PHASE_LEVELS.get(phase, ""))
 
 
 def _binding_name(binding: Object) -> Cell:

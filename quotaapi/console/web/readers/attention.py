@@ -110,6 +110,7 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
     now = visit.clock()
     expiring = await _expiring(visit, [UsageQuery(namespace=visit.home)])
     latest, missing_refusals = await read_latest(visit, now, limit=MAX_REFUSALS)
+    requests = await quota_reader.requests(visit, visit.home)
     # A team lead also sees what was refused in the team's other namespaces.
     names = set(map(quota_name_of, applied))
     refusals = [
@@ -122,7 +123,8 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
         *attention.budget_items(applied_budgets(applied, now), of_one=True),
         *attention.refusal_items(refusals, {}, home=visit.home),
         *attention.limit_items(applied, {}, of_one=True),
-        *attention.request_items(await quota_reader.requests(visit, visit.home), now, visit.currency),
+        *attention.request_items(requests, now, visit.currency),
+        *attention.revoked_items(requests, now),
         *attention.expiring_items(expiring.objects, now),
         *attention.unenforced_items(applied),
     )
