@@ -58,6 +58,10 @@ def test_gpu_slices_look_the_same_everywhere(quantity: str, shown: str) -> None:
     assert in_one_unit(gpu, Quantity.parse("43"), nanos_of(quantity)) == ["43", shown]
 
 
+def test_a_size_has_a_unit_even_beside_a_limit_without_one() -> None:
+    assert shown_amount("memory", nanos_of("32Gi"), Quantity.parse("200").format) == "32Gi"
+
+
 def test_amounts_without_a_tilde_are_exact() -> None:
     for sixteenths in range(16, 4000):
         text = shown_amount("memory", sixteenths * 2**30 * 10**9 // 16)
@@ -214,6 +218,9 @@ def test_amounts_of_limit_ranges_are_validated_like_those_of_quotas() -> None:
         ("memory", "1Ti 1Mi", "1024Gi ~0Gi"),
         ("memory", "200G 8Gi", "200G ~8.59G"),
         ("memory", "0 8Gi", "0 8Gi"),
+        ("memory", "200 64Gi", "200 64Gi"),
+        ("memory", "200M 64Gi", "200M 64Gi"),
+        ("memory", "68719476736 8Gi", "64Gi 8Gi"),
         ("requests.cpu", "10 500m 9500m", "10 0.5 9.5"),
         ("cpu", "3k 1500", "3000 1500"),
         ("cost", "2 96m", "2.00 0.096"),
