@@ -21,7 +21,7 @@ from quotaapi.console.plugin.quotas.overview import access_advice, elsewhere, no
 from quotaapi.console.plugin.scope import Choice, chosen_bills, namespace_filter
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.usage.ranking import TOTAL
-from quotaapi.console.readers.bills import BillQuery, later_pages, read_bill, read_quota_bills
+from quotaapi.console.readers.bills import BillQuery, focus_query, later_pages, read_bill, read_quota_bills
 from quotaapi.console.text.display import time_words
 from quotaapi.kube.errors import Forbidden
 
@@ -130,7 +130,7 @@ def print_csv(rows: Iterable[Iterable[object]]) -> None:
 
 async def print_focus(session: Session, query: BillQuery, period: DayRange, only: Choice, currency: str) -> None:
     """Prints the bill as FOCUS CSV, one page at a time. `currency` is used if the server has none. Raises KubeError."""
-    query = replace(query, period=period, group_by=BY_ITEM, by_day=True, metrics=(COST,), page_by_page=True)
+    query = focus_query(replace(query, period=period))
     first = only_bill(await read_report(session, query, period, only))
     currency = _focus_currency(first.currency, currency)
     print_csv([focus.COLUMNS, *focus.focus_rows(first, currency)])

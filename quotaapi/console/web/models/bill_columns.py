@@ -116,7 +116,8 @@ def _correction_note(bill: Bill, row: BillRow, correction: Correction) -> str:
     when = f"{first:%B %Y}" if correction.period.kind else day_text(first, bill.today)
     is_obvious = correction.namespace in (row.name, bill.namespace)
     place = "" if is_obvious else f" in {correction.namespace}"
-    return f"For {when}{place}, by {correction.created_by}: {correction.reason}"
+    undone = " (undone)" if correction.undone_by else ""
+    return f"For {when}{place}, by {correction.created_by}{undone}: {correction.reason}"
 
 
 def _amount_columns(bill: Bill, metrics: Sequence[str]) -> Columns:

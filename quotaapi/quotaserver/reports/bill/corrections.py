@@ -40,28 +40,33 @@ async def booked_corrections(
     It leaves out those of an earlier namespace with the same name. `reports/accounts.py` applies the rest of the scope.
     """
     found = []
-    async for some in in_parts(_candidates(sources, scope, first, last)):
+    undos = {}
+    # An undo can be on any later bill.
+    async for some in in_parts(_candidates(sources, scope, first)):
         for record in some:
             correction = record.object()
-            booking = Booking.of_record(record)
+            if undone := correction["spec"].get("undoes"):
+                undos[undone] = correction["metadata"]["name"]
             when = date.fromisoformat(correction["status"]["bookingDate"])
-            if first <= when <= last and not _is_of_predecessor(booking, scope):
+            if first <= when <= last and not _is_of_predecessor(booking := Booking.of_record(record), scope):
                 booked = BookedCorrection(booking.shares or [booking.accounts], _details(correction), booking.budgets)
                 found.append((_order(correction), when, booked))
     by_date = defaultdict(list)
     for _, when, booked in sorted(found, key=lambda entry: entry[0]):
+        if undo := undos.get(booked.details["name"]):
+            booked.details["undoneBy"] = undo
         by_date[when].append(booked)
     return dict(by_date)
 
 
-def _candidates(sources: ReportSources, scope: ReportScope, first: date, last: date) -> list[Record]:
+def _candidates(sources: ReportSources, scope: ReportScope, first: date) -> list[Record]:
     reader = sources.reader
     if scope.namespace:
         return list(reader.by_index(CORRECTION.plural, NAMESPACE_INDEX, scope.namespace))
     return [
         record
         for when in reader.index_values(CORRECTION.plural, BOOKING_INDEX)
-        if first.isoformat() <= when <= last.isoformat()
+        if first.isoformat() <= when
         for record in reader.by_index(CORRECTION.plural, BOOKING_INDEX, when)
     ]
 
