@@ -108,8 +108,8 @@ def label_of(path: str) -> str:
     names = re.sub(r"\[[^\]]*\]", "", path).split(".")
     name = next((segment for segment in names if segment in _LABELS), names[-1])
     label = _LABELS.get(name) or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", name).capitalize()
-    if row := re.search(r"prices\[(\d{1,9})\]\.", path):
-        return f"{label} in row {int(row[1]) + 1}"
+    if row := re.search(r"prices\[(\d{1,9})\](\.|$)", path):
+        return f"{label if row[2] else 'Price'} in row {int(row[1]) + 1}"
     group = re.search(r"workers\[(\d{1,9})\]\.", path)
     return f"{label} of worker group {int(group[1]) + 1}" if group else label
 

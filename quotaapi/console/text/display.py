@@ -160,3 +160,8 @@ def one_line(text: str) -> str:
 def day_text(day: date, today: date) -> str:
     """Formats a date as "24 Dec", and adds the year if it isn't the current one."""
     return f"{day.day} {day:%b}" + ("" if day.year == today.year else f" {day.year}")
+
+
+def with_full_stop(text: str) -> str:
+    """Ends a server's warning with a full stop, unless it already ends like a sentence."""
+    return text if text.endswith((".", "?", "!")) else f"{text}."

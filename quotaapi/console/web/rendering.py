@@ -23,6 +23,7 @@ from apis.garden.v1beta1.metering.meter_status import ready_condition
 from apis.garden.v1beta1.quotas.budget import unit_suffix
 from apis.garden.v1beta1.quotas.enforcement import enforced_despite_warn
 from apis.garden.v1beta1.quotas.period import Period
+from apis.garden.v1beta1.quotas.quotarequest_conditions import outcome_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed
@@ -40,7 +41,14 @@ from quotaapi.console.model.unpriced import unpriced_warning
 from quotaapi.console.model.usage_values import UsageRow
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.usage_reports import read_currency
-from quotaapi.console.text.display import amounts_words, estimate_text, relative_time, visible, why_not_enforced
+from quotaapi.console.text.display import (
+    amounts_words,
+    estimate_text,
+    relative_time,
+    visible,
+    why_not_enforced,
+    with_full_stop,
+)
 from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
@@ -51,7 +59,7 @@ from quotaapi.console.web.models.form_fields import selector_text
 from quotaapi.console.web.models.object_columns import enforcement
 from quotaapi.console.web.models.price_fields import labels_text
 from quotaapi.console.web.models.selections import MAX_NAMED
-from quotaapi.console.web.visit import Screen, ViewFunction, Visit
+from quotaapi.console.web.visit import Download, Screen, ViewFunction, Visit, read_form
 from quotaapi.kube.errors import KubeError
 
 T = TypeVar("T")
@@ -62,10 +70,15 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
-    """Runs a view and returns its HTML, or an error page if the view fails."""
+    """Runs a view and returns its HTML, or an error page if the view fails. Raises a view's redirect or Download."""
     user = ""
+    sent: dict[str, str] = {}
     try:
         user = await visit.user()
+        if visit.posted:
+            # Parsing a form is expensive, so it waits until the API server has accepted the user's token.
+            sent = await read_form(visit.request)
+            visit.form = dict(sent)
         await find_home(visit)
         visit.sees_meters = await visit.may("list", "meters")
         visit.has_profiles = await quota_reader.has_profiles(visit)
@@ -76,12 +89,12 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         # A failed read must not hide the warning that a change may have been stored.
         if not isinstance(visit.error, WriteUnconfirmed):
             visit.error = error
-    except web.HTTPException:
+    except (web.HTTPException, Download):
         raise
     except Exception:  # noqa: BLE001 -- a bug must not leave the user with a bare 500
         _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
         visit.error = ConsoleError("An internal error occurred. The web UI's log has the details.", 500)
-    return screen_html(Screen("error"), visit, user, live=live)
+    return screen_html(Screen("error", sent=sent), visit, user, live=live)
 
 
 def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
@@ -168,6 +181,7 @@ _TEMPLATES.filters.update(
     node_labels=labels_text,
     noun=metric_noun,
     only=only_metrics,
+    outcome=outcome_of,
     plain_unit=PlainUnit.of,
     namespaces_match=namespaces_condition,
     qualified=full_name,
@@ -186,6 +200,7 @@ _TEMPLATES.filters.update(
     usual_first=usual_first,
     when_spent=when_spent_text,
     why_not_enforced=why_not_enforced,
+    with_full_stop=with_full_stop,
     workloads_link=workloads_link,
     enforcement=enforcement,
     enforced_despite_warn=enforced_despite_warn,

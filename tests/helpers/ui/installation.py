@@ -165,7 +165,7 @@ class Installation:
             if namespace and namespace not in self.cluster.namespaces:
                 self.cluster.add_namespace(namespace)
             if secret := obj.get("secretRef"):
-                self.cluster.secrets.add((secret["namespace"], secret["name"]))
+                self.cluster.secrets.add((secret.get("namespace", namespace), secret["name"]))
         have(self.api, *objects)
 
 

@@ -130,6 +130,37 @@ def test_removing_the_last_price_does_not_bring_a_hidden_one_into_effect(site) -
         assert mentions(page.error_at("Node labels 2"), "other nodes")
 
 
+@pytest.mark.parametrize(
+    ("fields", "row"),
+    [
+        ({"Metric 3": "requests.cpu", "Node labels 3": "zone=a"}, 1),
+        ({"Price per hour 1": ""}, 1),
+        ({"Metric 2": "", "Price per hour 2": ""}, 2),
+    ],
+)
+def test_a_row_without_a_price_is_refused(site, fields, row: int) -> None:
+    with price_form(site, CPU, PODS) as page:
+        page.fill(fields)
+
+        page.press("Save")
+
+        assert (page.status, stored_meter(site)["spec"]["prices"]) == (422, [CPU, PODS])
+        assert mentions(page.error_at(f"Price per hour {row}"), "Remove")
+
+
+def test_the_review_of_prices_names_the_old_and_the_new_ones_and_counts_rows_as_the_form_does(site) -> None:
+    with price_form(site, CPU | {"perHour": "0.037"}, HIDDEN, CPU, PODS) as page:
+        page.fill({"Price per hour 1": "0.5", "Remove 4": "on"})
+        page.fill({"Metric 5": "requests.memory", "Price per hour 5": "0.01", "Per 5": "1"})
+
+        page.press("Save")
+
+        page.shows(EFFECT, "tenfold", "0.037", "0.5")
+        assert page.texts("form .notice dd") == ["0.037 → 0.5", "1 → removed", "not set → 0.01 for 1"]
+        page.shows(EFFECT, "row 2", "never applies", "row 1")
+        assert not any("spec." in text or "?." in text for text in page.texts(EFFECT))
+
+
 def test_a_steep_price_that_was_confirmed_earlier_is_previewed_in_full_without_a_write(site, home) -> None:
     pod = {"cluster": "east", "resource": "pods", "name": "web"}
     amounts = {"requests.cpu": "100", "cost": "4"}

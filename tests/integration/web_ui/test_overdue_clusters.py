@@ -91,7 +91,7 @@ def test_the_plugin_counts_the_days_from_now(site: Installation) -> None:
 def test_a_member_is_not_offered_an_extension_that_has_passed(site: Installation) -> None:
     member = site.user(MEMBER)
 
-    Reader(site.url, member, "/clusters/garden-dev/early/extend").shows(WARNING, "14 days", "granted")
+    Reader(site.url, member, "/clusters/garden-dev/early/extend").shows(WARNING, "14 days", "ended", "owner")
     assert site.plugin(member, "extend", "garden-dev/early", now=BACK) == 1
 
 

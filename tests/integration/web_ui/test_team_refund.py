@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from decimal import Decimal
+from decimal import ROUND_UP, Decimal
 
 import pytest
 
@@ -17,6 +17,7 @@ from tests.helpers.ui.reader import Reader
 pytestmark = pytest.mark.integration
 
 NOW = datetime(2026, 12, 28, tzinfo=UTC)
+CENT = Decimal("0.01")
 NAME = "Namespace or quota"
 CONFIRM = "Add the correction"
 LABELS = {item["metadata"]["name"]: item["metadata"].get("labels", {}) for item in namespaces()}
@@ -73,7 +74,8 @@ def test_three_clicks_refund_every_namespace_once(site) -> None:
     page.press(CONFIRM)
 
     assert "already" in page.text()
-    assert credited(site, "2026-11") == sorted((row["name"], Decimal(row["roundedCost"])) for row in bill["rows"])
+    spent = ((row["name"], Decimal(row["spent"]["cost"])) for row in bill["rows"])
+    assert credited(site, "2026-11") == sorted((name, cost.quantize(CENT, ROUND_UP)) for name, cost in spent)
 
 
 def test_a_partial_refund_is_completed(site) -> None:

@@ -4,13 +4,15 @@ from collections.abc import Mapping
 from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
-from apis.garden.v1beta1.quotas.budget import budget_metrics
+from apis.garden.v1beta1.quotas.budget import WhenSpent, budget_metrics
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.client.calls import ConsoleError
 
 _AMOUNTS: Final = "spec.budget.metrics["
-_SETTINGS: Final = ("period", "whenSpent", "gracePeriod")
+_SETTINGS: Final = {"period": Period.MONTH, "whenSpent": WhenSpent.DENY, "gracePeriod": ""}
+"""The settings of a budget, with the values that the form shows if there is no budget."""
 OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
 """The two form fields in which the user can enter any other metric and its budget."""
 
@@ -27,7 +29,7 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
     If a field is empty, its amount or setting is removed from the budget. If the form has no field for an
     amount or a setting, that value is kept.
 
-    Raises ConsoleError for invalid input.
+    Raises ConsoleError for invalid input, which includes a new setting without any amount.
     """
     amounts = dict(budget_metrics(spec))
     amounts |= {key[len(_AMOUNTS) : -1]: form[key] for key in form if key.startswith(_AMOUNTS)}
@@ -39,6 +41,10 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
         raise ConsoleError.at(OTHER_BUDGET[0], f"{name} already has a budget")
     amounts = {metric: text for metric, text in (amounts | {name: amount}).items() if text}
     posted = {name: form[field] for name in _SETTINGS if (field := f"spec.budget.{name}") in form}
+    if not amounts and any(
+        value not in ("", _SETTINGS[name], text_at(spec, "budget", name)) for name, value in posted.items()
+    ):
+        raise ConsoleError.at(f"{_AMOUNTS}{COST}]", "Enter an amount for at least one budget, or reset its settings")
     settings = {name: value for name, value in {**dict_at(spec, "budget"), **posted}.items() if value}
     budget = settings | {"metrics": amounts}
     rest = {name: value for name, value in spec.items() if name != "budget"}

@@ -1,14 +1,17 @@
 """Converts between a Meter's prices and the rows of the form that edits them.
 
-A row maps field names, which are the same as in `spec.prices`, to the text that was entered.
+A row maps field names, which are the same as in `spec.prices`, to the text that was entered. The row of a stored
+price also has the hidden field `stored`, so that clearing all of its fields can't remove that price unnoticed.
 """
 
 import re
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Final
 
 from apis.garden.v1beta1.common.amounts import parsed_nanos
 from apis.garden.v1beta1.common.metric_names import canonical_name
+from apis.garden.v1beta1.common.price_confirmation import SteepIncrease
 from apis.garden.v1beta1.metering.meter import PODS, VOLUME_CLAIMS
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at
@@ -18,7 +21,7 @@ from quotaapi.console.text.names import metric_word
 
 PriceRow = Mapping[str, str]
 
-_FIELD: Final = re.compile(r"spec\.prices\[(\d{1,3})\]\.(metric|perHour|per|cluster|nodeLabels|remove)")
+_FIELD: Final = re.compile(r"spec\.prices\[(\d{1,3})\]\.(metric|perHour|per|cluster|nodeLabels|remove|stored)")
 _AMOUNTS: Final = {"perHour": "Enter a price such as 0.04", "per": "Enter an amount such as 1Gi"}
 _USUAL: Final[Mapping[str, Sequence[PriceRow]]] = {
     PODS: (
@@ -36,7 +39,7 @@ def stored_rows(meter: RawMeter) -> Sequence[PriceRow]:
     If it has no prices yet, the rows list its usual metrics with empty prices.
     """
     return [
-        {name: str(value) for name, value in price.items()} | {"nodeLabels": labels_text(price)}
+        {name: str(value) for name, value in price.items()} | {"nodeLabels": labels_text(price), "stored": "on"}
         for price in meter["spec"].get("prices", ())
     ] or _USUAL.get(meter["metadata"]["name"], ())
 
@@ -48,16 +51,16 @@ def labels_text(price: ReadOnlyObject) -> str:
 def posted_rows(form: Mapping[str, str], meter: RawMeter) -> list[PriceRow]:
     """Returns the price rows in a submitted form, in the order in which they will be stored.
 
-    Rows that the user removed are left out, and rows without a price come last. The others keep their order,
-    because the first matching price applies. The exception is a new row for certain nodes or a cluster that
-    follows the metric's general price. It moves in front of that price, which would otherwise hide it.
+    Rows that the user removed are left out, and the usual rows that the user didn't touch come last. The others keep
+    their order, because the first matching price applies. The exception is a new row for certain nodes or a cluster
+    that follows the metric's general price. It moves in front of that price, which would otherwise hide it.
     """
     found: dict[int, dict[str, str]] = {}
     for name, text in form.items():
         if text and (field := _FIELD.fullmatch(name)):
             found.setdefault(int(field[1]), {})[field[2]] = text
     rows = [row for _, row in sorted(found.items()) if "remove" not in row]
-    priced = [row for row in rows if "perHour" in row]
+    priced = [row for row in rows if not _is_untouched(row, meter)]
     targets = [_target(row) for row in priced]
     stored = [_target(row) for row in stored_rows(meter)]
     hidden = {target for index, target in enumerate(stored) if _target({"metric": target[0]}) in stored[:index]}
@@ -68,7 +71,12 @@ def posted_rows(form: Mapping[str, str], meter: RawMeter) -> list[PriceRow]:
         return (targets.index(general), False) if moves else (index, True)
 
     ordered = [priced[index] for index in sorted(range(len(priced)), key=place)]
-    return [*ordered, *(row for row in rows if "perHour" not in row)]
+    return [*ordered, *(row for row in rows if _is_untouched(row, meter))]
+
+
+def _is_untouched(row: PriceRow, meter: RawMeter) -> bool:
+    """Reports whether a row only has what the form suggests for a Meter without prices."""
+    return not meter["spec"].get("prices") and row in stored_rows(meter)
 
 
 def _target(row: PriceRow) -> tuple[str, str, str]:
@@ -80,27 +88,50 @@ def price_form(rows: Sequence[PriceRow]) -> dict[str, str]:
     return {f"spec.prices[{index}].{name}": text for index, row in enumerate(rows) for name, text in row.items()}
 
 
-def prices_of(rows: Sequence[PriceRow]) -> list[Object]:
+def prices_of(rows: Sequence[PriceRow], meter: RawMeter) -> list[Object]:
     """Builds `spec.prices` from the rows that `posted_rows` returned. Raises ConsoleError for invalid input.
 
     Each price has the same index as its row, so that an error about a price points at the right form field.
     """
-    return [_price(row, f"spec.prices[{at}]") for at, row in enumerate(rows) if "perHour" in row]
+    return [_price(row, f"spec.prices[{at}]") for at, row in enumerate(rows) if not _is_untouched(row, meter)]
 
 
-def increase_text(price: Object, currency: str) -> str:
+def price_settings(spec: ReadOnlyObject) -> dict[str, str]:
+    """Returns the prices in a Meter's spec, such as `0.005 for 1Gi`, each by what it applies to."""
+    settings = {}
+    seen = Counter[str]()
+    for price in spec.get("prices", ()):
+        seen[subject := _subject(price)] += 1
+        label = subject if seen[subject] == 1 else f"{subject} ({seen[subject]})"
+        settings[label] = " for ".join(str(price[name]) for name in _AMOUNTS if name in price)
+    return settings
+
+
+def increase_text(price: Object, increase: SteepIncrease, currency: str) -> str:
     """Returns the sentence that asks the user to confirm a price that would rise more than tenfold."""
-    amount = f"{price['perHour']} {currency}".strip()
-    unit = f" for {price['per']}" if "per" in price else ""
-    nodes = f" on nodes with {labels_text(price)}" if "nodeLabels" in price else ""
-    cluster = f" in the cluster {price['cluster']}" if "cluster" in price else ""
+    old, new = (_with_currency(text, currency) for text in (increase.old_price, increase.new_price))
     return (
-        f"The price of {metric_word(price['metric'])}{nodes}{cluster} would rise more than tenfold, to {amount} "
-        f"per hour{unit}. It would also apply to everything that is running."
+        f"The hourly price of {_subject(price)} would rise more than tenfold, from {old} to {new}. "
+        "It would also apply to everything that is running."
     )
 
 
+def _with_currency(price: str, currency: str) -> str:
+    """Turns a price such as `0.005/1Gi` into `0.005 EUR for 1Gi`."""
+    amount, _, per = price.partition("/")
+    return " ".join(filter(None, (amount, currency, per and f"for {per}")))
+
+
+def _subject(price: Object) -> str:
+    nodes = f" on nodes with {labels_text(price)}" if "nodeLabels" in price else ""
+    cluster = f" in the cluster {price['cluster']}" if "cluster" in price else ""
+    return f"{metric_word(price['metric'])}{nodes}{cluster}"
+
+
 def _price(row: PriceRow, path: str) -> Object:
+    if "perHour" not in row:
+        raise ConsoleError.at(f"{path}.perHour", "Enter a price, or select Remove")
+    row = {name: text for name, text in row.items() if name != "stored"}
     for name, advice in _AMOUNTS.items():
         if name in row and parsed_nanos(row[name]) is None:
             raise ConsoleError.at(f"{path}.{name}", advice)

@@ -1,9 +1,11 @@
 """Lists of objects that are shared by several views."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Iterable, Sequence
 
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.values import Object
+from quotaapi.console.model.bindings import BindingRef
 from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.model.limits import is_requestable
 from quotaapi.console.readers import quota_reader
@@ -15,8 +17,8 @@ from quotaapi.console.web.models.tables import Table, table
 from quotaapi.console.web.visit import Visit
 
 
-async def users_of_bindings(visit: Visit, namespace: str, names: Container[str]) -> tuple[int, int] | None:
-    """Returns the number of clusters and the number of claims that use the named bindings.
+async def users_of_bindings(visit: Visit, namespace: str, bindings: Iterable[Object]) -> tuple[int, int] | None:
+    """Returns the number of clusters and the number of claims that use the bindings.
 
     Returns None if the user may not list them, or if there are too many to read.
 
@@ -28,7 +30,8 @@ async def users_of_bindings(visit: Visit, namespace: str, names: Container[str])
     found = await charged(visit, UsageQuery(namespace=namespace))
     if found.cut:
         return None
-    types = [obj.type for obj in found.objects if obj.binding in names]
+    refs = list(map(BindingRef.to, bindings))
+    types = [obj.type for obj in found.objects if any(map(obj.binding_ref.matches, refs))]
     return types.count(CLUSTER), len(types) - types.count(CLUSTER)
 
 

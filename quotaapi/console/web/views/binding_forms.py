@@ -10,16 +10,17 @@ are three forms:
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import cast
 
 from aiohttp import web
 
+from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_of, secret_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
-from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.types.names import dns1123_subdomain
 from apis.meta.unstructured import is_terminating, own_namespace
 from apis.meta.values import Object
@@ -27,9 +28,10 @@ from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object, 
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.names import full_name, namespace_and_name
 from quotaapi.console.web import confirming
+from quotaapi.console.web.confirming import Review
 from quotaapi.console.web.models.form_fields import name_in, name_suffix
 from quotaapi.console.web.readers import listings, pickers
-from quotaapi.console.web.visit import Screen, Visit, fingerprint
+from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.kube.api_client import MERGE_PATCH
 
 
@@ -41,11 +43,13 @@ class OwnedAccounts:
     * `bindings` are the bindings, in any namespace, that refer to one of the accounts.
     * `totals` are the quotas with `scope: secret`, keyed by name. Each of them limits the total usage of an
       account. Quotas that are being deleted are left out, because they accept no new bindings.
+    * `deleted_totals` are those that are left out. They still limit the bindings that list them.
     """
 
     secrets: Sequence[str]
     bindings: Sequence[Object]
     totals: dict[str, RawQuota]
+    deleted_totals: Sequence[QuotaRef]
 
     @property
     def in_use(self) -> list[str]:
@@ -94,7 +98,8 @@ async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
             or []
         )
     totals = {quota["metadata"]["name"]: quota for quota in quotas if not is_terminating(quota)}
-    return OwnedAccounts(await pickers.secrets(visit, namespace), bindings, totals)
+    deleted = [QuotaRef.to(quota) for quota in quotas if is_terminating(quota)]
+    return OwnedAccounts(await pickers.secrets(visit, namespace), bindings, totals, deleted)
 
 
 async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
@@ -105,11 +110,11 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
     """
     await visit.require("create", "secretbindings")
     quota = created or cast("RawQuota", await visit.named("quotas"))
-    effects = None
+    review = None
     known = await accounts(visit, own_namespace(quota))
     if visit.posted:
         with visit.attempt():
-            effects = await _bind(visit, quota, known)
+            review = await _bind(visit, quota, known)
     else:
         usual = Counter(secret_of(binding)[1] for binding in known.bindings if QuotaRef.to(quota) in quotas_of(binding))
         visit.form = {
@@ -123,15 +128,14 @@ async def bind(visit: Visit, created: RawQuota | None = None) -> Screen:
         created=created,
         accounts=known,
         namespaces=sorted(await pickers.namespaces(visit) or ()),
-        effects=effects,
-        confirmation=_confirmation(visit, known, effects or ()),
+        review=review,
     )
 
 
-async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str]:
+async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> Review:
     """Adds the quota to the namespace's bindings for the account, and redirects.
 
-    If the user must confirm the change first, nothing is stored, and the effects are returned instead.
+    If the user must confirm the change first, nothing is stored, and its review is returned instead.
 
     A new binding is only created if the namespace has none for this account. An additional binding wouldn't
     limit anything, because the team could keep using the old ones.
@@ -154,32 +158,53 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> list[str
     has_total = existing and all(map(known.totals_in, existing))
     effects = _doubts_about_total(visit, known, secret) if wants_total and not has_total else []
     effects += [text for binding, added in changes for text in await _effects(visit, binding, added)]
-    create = None
+    writes = [_addition(visit, binding, added) for binding, added in changes]
     if not existing:
         taken = any(other["metadata"]["name"] == secret for other in found)
-        binding = new_object(
-            "SecretBinding",
-            name=f"{secret}-{name_suffix()}" if taken else secret,
-            secretRef={"namespace": namespace, "name": secret},
-            quotas=[{"namespace": namespace, "name": QuotaRef.to(wanted_quota).name} for wanted_quota in lacking({})],
-        )
+        binding = _new_binding(namespace, secret, lacking({}), is_name_taken=taken)
         create = partial(visit.call, "POST", path_of("secretbindings", target_namespace), binding)
+        writes.append((f"The namespace {target_namespace} has a new binding.", create))
         # A user who has cleared the checkbox needs no warning that the binding lacks the account's total.
         if visit.form.get("total"):
             effects += confirming.warnings(await create(query=confirming.DRY_RUN))
-    if effects and not confirming.is_confirmed(visit, _confirmation(visit, known, effects)):
-        return effects
-    if create:
-        await create()
-    for binding, added in changes:
-        await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, added)])
+    terms = confirming.terms_of(*lacking({}), *existing, *await _listed_quotas(visit, target_namespace, existing))
+    review = Review([target_namespace, secret, bool(wants_total)], terms, effects)
+    if not confirming.goes_ahead(visit, review):
+        return review
+    await confirming.send_all(visit, writes)
     raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done=bound")
+
+
+def _new_binding(namespace: str, secret: str, quotas: Iterable[RawQuota], *, is_name_taken: bool) -> Object:
+    return new_object(
+        "SecretBinding",
+        name=f"{secret}-{name_suffix()}" if is_name_taken else secret,
+        secretRef={"namespace": namespace, "name": secret},
+        quotas=[{"namespace": namespace, "name": quota["metadata"]["name"]} for quota in quotas],
+    )
+
+
+def _addition(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> confirming.Write:
+    sentence = f"The binding {full_name(binding)} counts against {' and '.join(map(full_name, quotas))}."
+    return sentence, partial(_set_quotas, visit, binding, [*quotas_of(binding), *map(QuotaRef.to, quotas)])
+
+
+async def _listed_quotas(visit: Visit, namespace: str, bindings: Sequence[Object]) -> list[RawAppliedQuota]:
+    """Returns the quotas that bindings list, with the namespace's grants. The server's warnings depend on them."""
+    listed = {key for binding in bindings for key in quotas_of(binding)}
+    return [quota for quota in await quota_reader.listed_applied(visit, namespace) or () if quota_of(quota) in listed]
 
 
 def _doubts_about_total(visit: Visit, known: OwnedAccounts, secret: str) -> list[str]:
     """Returns what the user must confirm if the checkbox for the account's total may not do what they expect."""
     total = known.total_for(secret)
+    own = [binding for binding in known.bindings if secret_of(binding)[1] == secret]
     if total is None:
+        if deleted := [str(key) for key in known.deleted_totals if any(key in quotas_of(other) for other in own)]:
+            return [
+                f"The account's total {' and '.join(deleted)} is being deleted, so no binding can gain it. "
+                "The namespace can exceed that total."
+            ]
         if not known.totals:
             return []
         candidates = " or ".join(map(full_name, known.totals.values()))
@@ -187,7 +212,6 @@ def _doubts_about_total(visit: Visit, known: OwnedAccounts, secret: str) -> list
             f"No binding of this account has a total yet, so the namespace won't count against {candidates}. "
             "To change that, open the right total afterwards, and bind it to the namespace too."
         ]
-    own = (binding for binding in known.bindings if secret_of(binding)[1] == secret)
     used = sorted({full_name(known.totals[name]) for binding in own for name in known.totals_in(binding)})
     if len(used) > 1:
         return [
@@ -198,12 +222,6 @@ def _doubts_about_total(visit: Visit, known: OwnedAccounts, secret: str) -> list
     if not used and visit.form.get("spareTotal") != full_name(total):
         return [f"The namespace will also count against {full_name(total)}, as the account's total."]
     return []
-
-
-def _confirmation(visit: Visit, known: OwnedAccounts, effects: Sequence[str]) -> str:
-    fields = [visit.form.get(name) for name in ("bindToNamespace", "secretRef.name", "total")]
-    total = known.total_for(visit.form.get("secretRef.name", ""))
-    return confirming.fingerprints([*fields, total and full_name(total)], effects)
 
 
 async def _effects(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> list[str]:
@@ -230,27 +248,25 @@ async def end_access(visit: Visit) -> Screen:
         raise ConsoleError(f"The namespace {namespace} has no access to the account {account}.", 404)
     for binding in bindings:
         await visit.require("delete", BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))
-    confirmation = fingerprint([binding["metadata"]["uid"] for binding in bindings])
-    if visit.form.get("confirm") == confirmation:
+    review = Review("end access", confirming.terms_of(*bindings))
+    if visit.posted:
         with visit.attempt():
-            for ending in bindings:
-                options = {"preconditions": {"uid": ending["metadata"]["uid"]}}
-                await visit.call(
-                    "DELETE", path_of(BINDING_PLURALS[ending["kind"]], *namespace_and_name(ending)), options
-                )
+            confirming.require_confirmed(visit, review)
+            await confirming.send_all(visit, [_deletion(visit, binding) for binding in bindings])
             raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
-    elif visit.posted:
-        visit.error = ConsoleError(
-            "The namespace's bindings have changed in the meantime. Review them and try again.", 409
-        )
-    names = {binding["metadata"]["name"] for binding in bindings}
     return Screen(
         "end_access",
         account=account,
-        names=sorted(names),
-        users=await listings.users_of_bindings(visit, namespace, names),
-        confirmation=confirmation,
+        names=sorted({binding["metadata"]["name"] for binding in bindings}),
+        users=await listings.users_of_bindings(visit, namespace, bindings),
+        review=review,
     )
+
+
+def _deletion(visit: Visit, binding: Object) -> confirming.Write:
+    path = path_of(BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))
+    options = {"preconditions": {"uid": binding["metadata"]["uid"]}}
+    return f"The {binding['kind']} {full_name(binding)} was deleted.", partial(visit.call, "DELETE", path, options)
 
 
 async def unbind(visit: Visit) -> Screen:
@@ -267,20 +283,19 @@ async def unbind(visit: Visit) -> Screen:
         raise ConsoleError(f"There is no binding {namespace}/{name} that refers to this quota.", 404)
     await visit.require("patch", BINDING_PLURALS[kind], namespace, name)
     rest = [other for other in quotas_of(binding) if other != quota]
-    change = [binding["metadata"]["uid"], *map(str, rest)]
-    warnings: list[str] = []
+    review = Review(str(quota), confirming.terms_of(binding, *await _listed_quotas(visit, namespace, [binding])))
     with visit.attempt():
-        warnings = await _set_quotas(visit, binding, rest, dry_run=True)
-        if confirming.is_confirmed(visit, confirming.fingerprints(change, warnings)):
+        review = replace(review, effects=await _set_quotas(visit, binding, rest, dry_run=True))
+        if visit.posted:
+            confirming.require_confirmed(visit, review)
             await _set_quotas(visit, binding, rest)
             raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=unbound")
     return Screen(
         "unbind",
         binding=binding,
         rest=rest,
-        warnings=warnings,
-        users=await listings.users_of_bindings(visit, namespace, {name}),
-        confirmation=confirming.fingerprints(change, warnings),
+        users=await listings.users_of_bindings(visit, namespace, [binding]),
+        review=review,
     )
 
 

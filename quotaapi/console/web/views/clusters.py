@@ -26,6 +26,7 @@ from quotaapi.console.model.headroom import headroom_of
 from quotaapi.console.model.lifetime_extension import Bound, bounds_of, expiration_on, extension_start
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery
+from quotaapi.console.web import confirming
 from quotaapi.console.web.models.columns import charged_columns, largest_by
 from quotaapi.console.web.models.form_fields import day_in
 from quotaapi.console.web.models.tables import table
@@ -80,7 +81,7 @@ async def detail(visit: Visit) -> Screen:
     columns = [
         column for column in charged_columns(rows, visit.currency, show_namespace=False) if column.key != "expires"
     ]
-    quotas = headroom_of(applied, cluster.binding).quotas
+    quotas = headroom_of(applied, cluster.binding, kind=cluster.binding_ref.kind).quotas
     is_countable = object_reader.OTHER_CLAIMS.noun not in found.cut
     return Screen(
         "cluster",
@@ -154,9 +155,13 @@ async def extend(visit: Visit) -> Screen:
     possible = start is not None and not is_terminating(shoot) and (bound is None or bound.latest > start)
     regular = regular_expiration_of(shoot)
     spent: list[str] = []
-    if start is not None and possible and visit.posted:
+    terms = _terms(shoot, bounds)
+    if visit.posted:
         with visit.attempt():
-            await _extend(visit, shoot, _asked(visit.form.get("until", ""), start, bound))
+            changed = "The cluster was changed or replaced, or its quotas have changed. Check the dates, and try again."
+            confirming.require_unchanged(visit, terms, otherwise=changed)
+            if start is not None and possible:
+                await _extend(visit, shoot, _asked(visit.form.get("until", ""), start, bound))
     if start is not None:
         usual = end_of_life(start, _USUAL_DAYS).astimezone(UTC)
         day = min(usual, bound.latest if bound else usual).date()
@@ -172,6 +177,7 @@ async def extend(visit: Visit) -> Screen:
         expires=expires and format_rfc3339(expires),
         is_overdue=start != expires,
         is_chosen=has_chosen_date(shoot),
+        version=confirming.fingerprints(terms),
         possible=possible,
         start=start,
         regular=regular,
@@ -183,6 +189,12 @@ async def extend(visit: Visit) -> Screen:
     )
 
 
+def _terms(shoot: Object, bounds: Sequence[Bound]) -> object:
+    """Returns the facts that decide what a day in the form means, such as whether it is the last possible one."""
+    latest = [[str(bound.quota), format_rfc3339(bound.latest)] for bound in bounds]
+    return [shoot["metadata"]["uid"], annotations_of(shoot).get(EXPIRATION), has_chosen_date(shoot), latest]
+
+
 async def _spent_quotas(visit: Visit, applied: Sequence[RawAppliedQuota]) -> list[str]:
     """Returns the names of the cluster's quotas that have a spent budget for a metric that the cluster uses."""
     query = object_reader.CLUSTERS.having("metadata.name", visit.name)
@@ -190,7 +202,7 @@ async def _spent_quotas(visit: Visit, applied: Sequence[RawAppliedQuota]) -> lis
     names = {
         budget.quota_name
         for cluster in found.objects
-        for budget in headroom_of(applied, cluster.binding).spent
+        for budget in headroom_of(applied, cluster.binding, kind=cluster.binding_ref.kind).spent
         if cluster.amounts.get(budget.metric)
     }
     return sorted(names)
@@ -210,12 +222,7 @@ def _asked(text: str, expires: datetime, bound: Bound | None) -> datetime:
 
 
 async def _extend(visit: Visit, shoot: Object, until: datetime) -> None:
-    """Stores the new expiration time and redirects.
-
-    It fails if the cluster has been replaced since the user opened the form.
-    """
-    if visit.form.get("uid") != shoot["metadata"]["uid"]:
-        raise ConsoleError("The cluster was replaced by a new one with the same name. Check its expiration above.", 409)
+    """Stores the new expiration time and redirects."""
     # Without the precondition, this could undo a longer extension that was stored since the read.
     unchanged = {"resourceVersion": shoot["metadata"]["resourceVersion"]}
     patch = {"metadata": unchanged | {"annotations": {EXPIRATION: format_rfc3339(until)}}}

@@ -2,8 +2,8 @@
 
 A Correction can't be deleted, so the form always does a dry run first, and shows how spending and budgets would change.
 
-A full refund for a quota is one Correction for each namespace on its bill. The form carries the reviewed specs, so
-confirming again creates only those that are missing. A new review skips the namespaces that have been refunded.
+A full refund for a quota or a label is one Correction for each of its namespaces. The form carries the reviewed
+specs, so confirming again creates only those that are missing. A new review skips the refunded namespaces.
 """
 
 import re
@@ -16,11 +16,12 @@ from urllib.parse import urlencode
 
 from aiohttp import web
 
-from apis.garden.v1beta1.common.amounts import PlainUnit
+from apis.garden.v1beta1.common.amounts import PlainUnit, as_entered
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.correction import CORRECTION, DATE_FORMS, days_of
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
+from apis.garden.v1beta1.reports.parameters import is_label_filter
 from apis.meta.encoding import codec
 from apis.meta.types.names import dns1123_label
 from apis.meta.unstructured import text_at
@@ -32,6 +33,7 @@ from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers.bills import BillQuery, read_bill
 from quotaapi.console.readers.spent_budgets import stop_warnings
 from quotaapi.console.web import confirming
+from quotaapi.console.web.confirming import Review
 from quotaapi.console.web.models.columns import main_metrics
 from quotaapi.console.web.visit import Screen, Visit
 from quotaapi.kube.errors import AlreadyExists
@@ -60,11 +62,11 @@ async def create(visit: Visit) -> Screen:
     visit.form.setdefault("more.token", secrets.token_hex(8))
     bill = await _corrected_bill(visit)
     trials: list[KubeResponse] = []
-    warnings: list[str] = []
+    review = None
     if visit.posted:
         with visit.attempt():
-            trials = await _send(visit, bill)
-            warnings = [warning for trial in trials for warning in await _warnings(visit, trial)]
+            trials, review = await _send(visit, bill)
+    undone = await corrections.find(visit.call, name) if (name := visit.form.get("spec.undoes")) else None
     return Screen(
         "correction",
         bill=bill,
@@ -72,8 +74,9 @@ async def create(visit: Visit) -> Screen:
         existing=_existing(bill) if bill and bill.namespace else [],
         metrics=main_metrics(bill.main_units, bill.restricted) if bill else [],
         effects=[corrections.effects_of(trial.body) for trial in trials],
-        warnings=warnings,
-        confirmation=confirming.confirmation(visit, warnings),
+        review=review,
+        undone=undone,
+        undone_effects=undone and corrections.effects_of(undone),
     )
 
 
@@ -117,17 +120,19 @@ async def _specs(visit: Visit, bill: Bill | None) -> list[Object]:
         return [_spec(form, bill)]
     namespaces = [form.get("spec.namespace", "")]
     is_unbilled = bill is not None and not (bill.rows or bill.later_corrections)
-    if (is_unbilled or "/" in namespaces[0]) and (days := _days(form)):
-        bill = await _quota_bill(visit, namespaces[0], days)
+    if (is_unbilled or "/" in namespaces[0] or "=" in namespaces[0]) and (days := _days(form)):
+        bill = await _team_bill(visit, namespaces[0], days)
         namespaces = [row.name for row in bill.listed_rows if not row.correction]
     elif bill and form.get("more.direction") == "refund" and not form.get("more.onlyNamespace"):
         await _require_one_meaning(visit, bill)
     forms = [{**form, "spec.namespace": namespace} for namespace in namespaces]
     if form.get("more.direction") != "refund":
         if len(forms) != 1:
-            raise _wrong_name(f"Choose Full refund, or enter one of this quota's namespaces: {', '.join(namespaces)}.")
+            raise _wrong_name(f"Choose Full refund, or enter one of its namespaces: {', '.join(namespaces)}.")
         return [_spec(forms[0], bill)]
-    if bill and bill.quota:
+    if form.get("spec.metrics"):
+        raise ConsoleError.at("spec.metrics", "Leave this empty for a full refund, or choose the type Credit.")
+    if bill and (bill.quota or bill.label):
         await _require_whole_namespaces(visit, bill)
     if not (refunds := [spec for fields in forms if (spec := await _refund(visit, fields, bill))]):
         raise ConsoleError.at("spec.date", "Nothing is left to refund for that time. It may already be refunded.")
@@ -155,8 +160,16 @@ async def _require_one_meaning(visit: Visit, bill: Bill) -> None:
                 )
 
 
-async def _quota_bill(visit: Visit, name: str, days: DayRange) -> Bill:
-    """Returns the bill of the quota `namespace/name`, or of the only quota with that name. Raises KubeError."""
+async def _team_bill(visit: Visit, name: str, days: DayRange) -> Bill:
+    """Returns the bill of a label `key=value`, a quota `namespace/name`, or the only quota with that name.
+
+    Raises KubeError.
+    """
+    if is_label_filter(name):
+        bill = await read_bill(visit, BillQuery(days, label=name))
+        if not bill.rows:
+            raise _wrong_name(f"No namespace with the label {name} is on the bill for {visit.form['spec.date']}.")
+        return bill
     quotas = await _billed_quotas(visit, days)
     matches = [quota for quota in quotas if name in (quota, quota.partition("/")[2])]
     if not matches:
@@ -169,15 +182,17 @@ async def _quota_bill(visit: Visit, name: str, days: DayRange) -> Bill:
 
 
 async def _require_whole_namespaces(visit: Visit, bill: Bill) -> None:
-    """Raises ConsoleError if refunding the namespaces on a quota's bill would refund other spending too."""
+    """Raises ConsoleError if the namespaces on the bill of a quota or a label also have other spending to refund."""
     metric = visit.form.get("more.metric") or COST
     everything = await read_bill(visit, BillQuery(bill.period))
     spent = {row.name: row.spent.get(metric, 0) for row in everything.rows if not row.correction}
     # Today's spending grows between two reads, so the quota's share has to be read last.
-    shares = await read_bill(visit, BillQuery(bill.period, quota=bill.quota_ref))
+    shares = await read_bill(visit, BillQuery(bill.period, quota=bill.quota_ref, label=bill.label))
     for row in shares.listed_rows:
         if not row.correction and row.spent.get(metric, 0) < spent.get(row.name, 0):
-            raise _wrong_name(f"{row.name} also spent outside {bill.quota}. Credit each namespace separately.")
+            raise _wrong_name(
+                f"{row.name} also spent outside {bill.quota or bill.label}. Credit each namespace separately."
+            )
 
 
 async def _refund(visit: Visit, form: Mapping[str, str], bill: Bill | None) -> Object | None:
@@ -186,51 +201,69 @@ async def _refund(visit: Visit, form: Mapping[str, str], bill: Bill | None) -> O
     charge = _spec({**form, "more.direction": "charge", "spec.metrics": "1"}, bill)
     trial = await corrections.preview(visit.call, corrections.new_correction(charge, token=secrets.token_hex(8)))
     (spending,) = corrections.effects_of(trial.body).spending
-    nanos = spending.unit.rounded(spending.before)
+    # The server books the exact spending for a credit that is that spending rounded up.
+    nanos = as_entered(spending.before, spending.unit.nanos // 100)
     return _spec({**form, "spec.metrics": f"{spending.unit.number(nanos):.2f}"}, bill) if nanos > 0 else None
 
 
-async def _send(visit: Visit, bill: Bill | None) -> list[KubeResponse]:
+async def _send(visit: Visit, bill: Bill | None) -> tuple[list[KubeResponse], Review]:
     """Returns dry runs to confirm. Once they are confirmed, creates the Corrections and redirects to the bill."""
-    is_confirmed = await _is_confirmed(visit)
-    if not is_confirmed:
-        visit.form["more.reviewed"] = codec.encode(await _specs(visit, bill)).decode()
-    wanted = [corrections.new_correction(spec, token=visit.form["more.token"]) for spec in _reviewed(visit.form)]
+    if Review(_fields(visit.form)).is_repeated(visit.form):
+        trials, review = await _preview(visit)
+        if review.is_confirmed(visit.form):
+            wanted = _wanted(visit.form)
+            missing = (wanted[trial.body["metadata"]["name"]] for trial in trials)
+            await confirming.send_all(visit, (_creation(visit, correction) for correction in missing))
+            raise await _to_bill(visit, "corrected" if trials else "corrected-before")
+    visit.form["more.reviewed"] = codec.encode(await _specs(visit, bill)).decode()
+    trials, review = await _preview(visit)
+    if not trials:
+        raise await _to_bill(visit, "corrected-before")
+    return trials, review
+
+
+def _fields(form: Mapping[str, str]) -> dict[str, str]:
+    return {name: text for name, text in form.items() if text and name.startswith(("spec.", "more."))}
+
+
+def _wanted(form: Mapping[str, str]) -> dict[str, Object]:
+    """Returns the reviewed Corrections by name."""
+    wanted = (corrections.new_correction(spec, token=form["more.token"]) for spec in _reviewed(form))
+    return {correction["metadata"]["name"]: correction for correction in wanted}
+
+
+async def _preview(visit: Visit) -> tuple[list[KubeResponse], Review]:
+    """Returns the dry runs of the reviewed Corrections that don't exist yet, and their review."""
     trials = []
-    stored: Object = {}
-    done = "corrected-before"
-    for correction in wanted:
-        try:
-            if is_confirmed:
-                stored = await corrections.create(visit.call, correction)
-                done = "corrected"
-            else:
-                trials.append(await corrections.preview(visit.call, correction))
-        except AlreadyExists:
-            stored = await corrections.find(visit.call, correction["metadata"]["name"]) or correction
-    if trials:
-        return trials
-    month = text_at(stored, "status", "bookingDate").rpartition("-")[0]
-    scope = {"namespace": text_at(stored, "spec", "namespace")} if len(wanted) == 1 else {}
-    raise web.HTTPSeeOther(f"/bill?{urlencode(scope | {'month': month, 'done': done})}")
-
-
-async def _is_confirmed(visit: Visit) -> bool:
-    """Reports whether the user has confirmed the reviewed Corrections, and each warning that they would get now."""
-    if not confirming.is_confirmed(visit, confirming.confirmation(visit)):
-        return False
-    warnings = []
-    for spec in _reviewed(visit.form):
-        correction = corrections.new_correction(spec, token=visit.form["more.token"])
+    for correction in _wanted(visit.form).values():
         with suppress(AlreadyExists):
-            warnings += await _warnings(visit, await corrections.preview(visit.call, correction))
-    return confirming.is_confirmed(visit, confirming.confirmation(visit, warnings))
+            trials.append(await corrections.preview(visit.call, correction))
+    stops = [f"Warning: {stop}" for trial in trials for stop in await stop_warnings(visit, trial.body)]
+    warnings = [warning for trial in trials for warning in confirming.warnings(trial)]
+    # These aren't terms, because some of them go away once a part of the Corrections has been created.
+    budgets = {
+        f"{budget.quota} {budget.metric} {budget.hard} {budget.period}"
+        for trial in trials
+        for budget in corrections.effects_of(trial.body).budgets
+    }
+    return trials, Review(_fields(visit.form), effects=[*stops, *warnings], findings=[*stops, *budgets])
 
 
-async def _warnings(visit: Visit, trial: KubeResponse) -> list[str]:
-    """Returns the warnings about a Correction's dry run, starting with the workloads that it would stop."""
-    stops = await stop_warnings(visit, trial.body)
-    return [*(f"Warning: {stop}" for stop in stops), *confirming.warnings(trial)]
+def _creation(visit: Visit, correction: Object) -> confirming.Write:
+    async def write() -> None:
+        with suppress(AlreadyExists):  # The form was sent twice at once.
+            await corrections.create(visit.call, correction)
+
+    return f"The correction {correction['metadata']['name']} was added.", write
+
+
+async def _to_bill(visit: Visit, done: str) -> web.HTTPSeeOther:
+    """Returns a redirect to the bill that has the reviewed Corrections."""
+    *others, last = _wanted(visit.form).values()
+    stored = await corrections.find(visit.call, last["metadata"]["name"]) or last
+    month = text_at(stored, "status", "bookingDate").rpartition("-")[0]
+    scope = {} if others else {"namespace": text_at(stored, "spec", "namespace")}
+    return web.HTTPSeeOther(f"/bill?{urlencode(scope | {'month': month, 'done': done})}")
 
 
 def _is_credit(form: Mapping[str, str]) -> bool:

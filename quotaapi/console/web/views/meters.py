@@ -1,5 +1,6 @@
 """The list and detail views for Meters, and the form that edits their prices."""
 
+import re
 from collections.abc import Iterable, Sequence
 from typing import cast
 
@@ -10,12 +11,16 @@ from apis.garden.v1beta1.metering.meter_prices import MAX_PRICES, steep_increase
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
+from quotaapi.console.client.error_messages import label_of
 from quotaapi.console.web import confirming
+from quotaapi.console.web.confirming import Review
+from quotaapi.console.web.models.differences import differences
 from quotaapi.console.web.models.price_fields import (
     PriceRow,
     increase_text,
     posted_rows,
     price_form,
+    price_settings,
     prices_of,
     stored_rows,
 )
@@ -49,23 +54,23 @@ async def prices(visit: Visit) -> Screen:
     """Shows the form for editing a Meter's prices, and saves the changes."""
     await visit.require("patch", "meters", name=visit.name)
     meter = cast("RawMeter", await visit.named("meters"))
-    effects = None
+    review = None
     rows = posted_rows(visit.form, meter) if visit.posted else stored_rows(meter)
     shown = sum(name.endswith("].metric") for name in visit.form) if "add" in visit.form else 0
     # Renumber the rows, so that the field paths in an API error match the form's fields.
     rest = {name: text for name, text in visit.form.items() if not name.startswith("spec.")}
-    visit.form = price_form(rows) | (rest if visit.posted else confirming.version(meter))
+    version = confirming.fingerprints(confirming.editable(meter))
+    visit.form = price_form(rows) | (rest if visit.posted else {"version": version})
     if visit.posted and "add" not in visit.form:
         with visit.attempt():
-            effects = await _save(visit, meter, rows)
+            review = await _save(visit, meter, rows)
     return Screen(
         "prices",
         rows=min(max(len(rows), shown) + 1, MAX_PRICES),
         metrics=await pickers.metrics(visit),
         clusters=await _cluster_choices(visit, rows),
         may_create=await visit.may("create", "quotas"),
-        effects=effects,
-        confirmation=confirming.confirmation(visit, effects),
+        review=review,
     )
 
 
@@ -76,28 +81,39 @@ async def _cluster_choices(visit: Visit, rows: Sequence[PriceRow]) -> list[str]:
     return sorted(named | existing) if named or len(existing) > 1 else []
 
 
-async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> list[str]:
+async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> Review:
     """Saves the prices and redirects.
 
-    If the user must confirm the change first, nothing is saved, and the warnings of the dry run are returned
-    instead. One of them says how the hourly cost would change.
+    If the user must confirm the change first, nothing is saved, and its review is returned instead. One of the
+    server's warnings says how the hourly cost would change.
     """
-    confirming.require_unchanged(visit, meter)
+    changed = "Someone has changed this Meter since you opened it. Cancel, and then try again."
+    confirming.require_unchanged(visit, confirming.editable(meter), otherwise=changed)
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
-    if listed := prices_of(rows):
+    if listed := prices_of(rows, meter):
         spec["prices"] = listed
-    increases = steep_increases({"spec": spec}, {"spec": meter["spec"]})
-    steep = {increase.path: increase.entry for increase in increases}
-    annotate = [_confirming_operation(meter, steep.values())] if steep else []
+    steep = {increase.path: increase for increase in steep_increases({"spec": spec}, {"spec": meter["spec"]})}
+    annotate = [_confirming_operation(meter, (increase.entry for increase in steep.values()))] if steep else []
     write = confirming.spec_writer(visit, "meters", meter["spec"], spec, *annotate)
     trial = await write(query=confirming.DRY_RUN)
-    rising = (price for index, price in enumerate(listed) if f"spec.prices[{index}].perHour" in steep)
-    effects = [*(increase_text(price, visit.currency) for price in rising), *confirming.warnings(trial)]
-    if confirming.goes_ahead(visit, effects):
+    rising = [
+        increase_text(price, increase, visit.currency)
+        for index, price in enumerate(listed)
+        if (increase := steep.get(f"spec.prices[{index}].perHour"))
+    ]
+    changes = differences(price_settings(meter["spec"]), price_settings(trial.body["spec"]))
+    effects = [*rising, *map(_with_rows, confirming.warnings(trial))]
+    review = Review(spec, confirming.terms_of(meter), effects, differences=changes)
+    if confirming.goes_ahead(visit, review):
         await write()
         page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
         raise web.HTTPSeeOther(f"{page}?done=priced")
-    return effects
+    return review
+
+
+def _with_rows(warning: str) -> str:
+    """Replaces the field paths of prices with the form's labels. Rows count from 1, and paths from 0."""
+    return re.sub(r"spec\.prices\[\d+\](\.\w+)?", lambda path: label_of(path[0]), warning)
 
 
 def _confirming_operation(meter: RawMeter, entries: Iterable[str]) -> Object:

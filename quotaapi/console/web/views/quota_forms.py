@@ -6,6 +6,7 @@ workloads, or if the server warns about it.
 
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
 from typing import cast
 
@@ -16,18 +17,20 @@ from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import DEFAULT_GRACE_PERIOD, EVICT
 from apis.garden.v1beta1.quotas.quota import parent_of, selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
-from apis.garden.v1beta1.wire.quota import RawQuota
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.client.calls import ConsoleError, new_object, path_of
+from quotaapi.console.client.calls import new_object, path_of
 from quotaapi.console.model.fullness import in_use, of_quota
-from quotaapi.console.model.limits import AppliedBudget
+from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applied_limits
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.division import read_tree
 from quotaapi.console.web import confirming
+from quotaapi.console.web.confirming import Review
 from quotaapi.console.web.models import selections
 from quotaapi.console.web.models.budget_fields import OTHER_BUDGET, budget_hints
 from quotaapi.console.web.models.consequences import consequences, when_spent_consequences
+from quotaapi.console.web.models.differences import differences
 from quotaapi.console.web.models.form_fields import (
     MORE_METRICS,
     PARENT,
@@ -37,11 +40,13 @@ from quotaapi.console.web.models.form_fields import (
     name_in,
     parent_in,
     quota_form,
+    quota_settings,
     quota_spec,
 )
 from quotaapi.console.web.readers import pickers, present_usage
 from quotaapi.console.web.views import binding_forms
 from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.kube.kube_api import KubeResponse
 
 
 async def create(visit: Visit) -> Screen:
@@ -77,7 +82,7 @@ async def create_for_account(visit: Visit) -> Screen:
 
 async def _create(visit: Visit, *, selects: bool) -> Screen:
     form = visit.form
-    effects = None
+    review = None
     home = visit.query.get("namespace") or visit.home
     await visit.require("create", "quotas", home)
     if not visit.posted:
@@ -90,72 +95,88 @@ async def _create(visit: Visit, *, selects: bool) -> Screen:
         quota = new_object("Quota", name=name, spec=quota_spec(form, {}))
         write = partial(visit.call, "POST", path_of("quotas", namespace), quota)
         trial = await write(query=confirming.DRY_RUN)
-        effects = [
-            *await _selection(visit, {}, trial.body),
-            *when_spent_consequences({"spec": {}}, trial.body),
-            *confirming.warnings(trial),
-        ]
-        if confirming.goes_ahead(visit, effects):
+        selected, selection = await _selection(visit, {}, trial.body)
+        effects = [*selection, *when_spent_consequences({"spec": {}}, trial.body), *confirming.warnings(trial)]
+        review = Review([namespace, quota], selected, effects, _overruns(trial))
+        if confirming.goes_ahead(visit, review):
             created = (await write()).body
             if form.get("bindToNamespace") or form.get("secretRef.name"):
                 return await binding_forms.bind(visit, created)
             done = "selecting" if selector_of(created) is not None else "created"
             raise web.HTTPSeeOther(f"/quotas/{namespace}/{name}?done={done}")
-    return await _screen(visit, {}, effects, selects=selects)
+    return await _screen(visit, {}, review, selects=selects)
 
 
 async def edit(visit: Visit) -> Screen:
     """Shows the form for editing a quota, and previews or saves the changes when the form is submitted."""
     await visit.require("patch", "quotas", visit.namespace, visit.name)
     quota = cast("RawQuota", await visit.named("quotas"))
-    effects = None
+    review = None
     if visit.posted:
         with visit.attempt():
-            effects = await _change(visit, quota)
+            review = await _change(visit, quota)
     else:
         offered = _machine_types(await pickers.offers(visit))
-        visit.form = quota_form(quota["spec"], offered) | confirming.version(quota)
-    return await _screen(visit, quota["spec"], effects, selects=selector_of(quota) is not None)
+        visit.form = quota_form(quota["spec"], offered) | {
+            "version": confirming.fingerprints(confirming.editable(quota))
+        }
+    return await _screen(visit, quota["spec"], review, selects=selector_of(quota) is not None)
 
 
-async def _change(visit: Visit, quota: RawQuota) -> list[str]:
-    """Saves the quota and redirects, or returns the effects that must be confirmed first."""
-    confirming.require_unchanged(visit, quota)
+async def _change(visit: Visit, quota: RawQuota) -> Review:
+    """Saves the quota and redirects, or returns the review that must be confirmed first."""
+    changed = "Someone has changed this quota since you opened it. Cancel, and then try again."
+    confirming.require_unchanged(visit, confirming.editable(quota), otherwise=changed)
     spec = quota_spec(visit.form, quota["spec"])
     write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
     trial = await write(query=confirming.DRY_RUN)
-    in_namespaces = (await quota_reader.namespaces_of(visit, [quota])).get(QuotaRef.to(quota))
+    in_namespaces = await _in_namespaces(visit, quota)
     usages = in_namespaces and in_use(in_namespaces)
-    effects = [
-        *await _selection(visit, quota, trial.body),
-        *consequences(quota, trial.body, usages),
-        *confirming.warnings(trial),
-    ]
-    if confirming.goes_ahead(visit, effects):
+    selected, selection = await _selection(visit, quota, trial.body)
+    review = Review(
+        spec,
+        terms=[confirming.terms_of(quota), selected],
+        effects=[*selection, *consequences(quota, trial.body, usages), *confirming.warnings(trial)],
+        findings=_overruns(trial, in_namespaces),
+        differences=differences(quota_settings(quota["spec"]), quota_settings(trial.body["spec"])),
+    )
+    if confirming.goes_ahead(visit, review):
         await write()
         raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=saved")
-    return effects
+    return review
 
 
-async def _selection(visit: Visit, old: ReadOnlyObject, new: RawQuota) -> list[str]:
-    """Returns sentences that tell the user which namespaces the quota would select.
+async def _in_namespaces(visit: Visit, quota: RawQuota) -> list[RawAppliedQuota] | None:
+    return (await quota_reader.namespaces_of(visit, [quota])).get(QuotaRef.to(quota))
 
-    The list is empty unless the selector has changed or the user asked for a preview.
+
+def _overruns(trial: KubeResponse, in_namespaces: Sequence[RawAppliedQuota] | None = None) -> list[object]:
+    """Identifies the exceeded limits and the spent budgets that the dry run of a quota may have warned about."""
+    if not trial.warnings:
+        return []
+    quotas: list[RawQuota | RawAppliedQuota] = [cast("RawQuota", trial.body), *(in_namespaces or ())]
+    exceeded = {limit.metric for limit in applied_limits(quotas) if limit.level == "over"}
+    spent = {budget.metric for budget in applied_budgets(quotas) if budget.use.is_exhausted}
+    return [*({"exceeded": metric} for metric in exceeded), *({"spent": metric} for metric in spent)]
+
+
+async def _selection(visit: Visit, old: ReadOnlyObject, new: RawQuota) -> tuple[list[str], list[str]]:
+    """Returns the namespaces that a changed selector would select, and sentences that tell the user so.
+
+    There are no sentences unless the selector has changed or the user asked for a preview.
     """
     selector = selector_of(new)
     before = selector_of(old)
     if selector is None or (selector == before and "preview" not in visit.form):
-        return []
+        return [], []
     if parent := parent_of(new):
-        return [f"It only applies to namespaces that its parent {parent} also selects."]
+        return [], [f"It only applies to namespaces that its parent {parent} also selects."]
     namespaces = await pickers.namespaces(visit)
-    if namespaces is not None and selector != before:
-        # The sentences abridge a long list. This makes the confirmation cover every name.
-        visit.form["more.selected"] = " ".join(selections.selected(selector, namespaces))
-    return selections.preview(selector, before, namespaces)
+    selected = selections.selected(selector, namespaces) if namespaces and selector != before else []
+    return selected, selections.preview(selector, before, namespaces)
 
 
-async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | None, *, selects: bool) -> Screen:
+async def _screen(visit: Visit, stored: ReadOnlyObject, review: Review | None, *, selects: bool) -> Screen:
     offers = await pickers.offers(visit)
     namespaces = await pickers.namespaces(visit) or {}
     classes = {volume["class"] for offer in offers.values() for volume in offer["volumeTypes"]}
@@ -193,16 +214,14 @@ async def _screen(visit: Visit, stored: ReadOnlyObject, effects: list[str] | Non
         usage=await present_usage.for_form(visit),
         may_evict=await visit.may(EVICT, "quotas", visit.namespace or namespace, visit.name),
         default_grace_period=DEFAULT_GRACE_PERIOD,
-        effects=effects,
-        confirmation=confirming.confirmation(visit, effects),
+        review=review,
     )
 
 
 async def _spending(visit: Visit) -> Sequence[AppliedBudget]:
     """Returns the budgets of the quota named in the URL, with their spending so far."""
     quota = cast("RawQuota", await visit.named("quotas"))
-    usages = (await quota_reader.namespaces_of(visit, [quota])).get(QuotaRef.to(quota))
-    return of_quota(quota, usages, visit.clock(), visit.currency).budgets
+    return of_quota(quota, await _in_namespaces(visit, quota), visit.clock(), visit.currency).budgets
 
 
 def _machine_types(offers: dict[str, Object]) -> dict[str, Object]:
@@ -216,26 +235,26 @@ async def switch_action(visit: Visit) -> Screen:
     """
     await visit.require("patch", "quotas", visit.namespace, visit.name)
     quota = cast("RawQuota", await visit.named("quotas"))
-    action = Action.DENY if action_of(quota) is Action.WARN else Action.WARN
-    spec = quota["spec"] | {"action": action.value}
-    write = confirming.spec_writer(visit, "quotas", quota["spec"], spec)
-    effects: list[str] = []
+    current = action_of(quota)
+    if visit.form.get("spec.action") == current:  # The button was pressed twice.
+        raise _switched(visit, current)
+    action = Action.DENY if current is Action.WARN else Action.WARN
+    write = confirming.spec_writer(visit, "quotas", quota["spec"], quota["spec"] | {"action": action.value})
+    review = Review(action.value, confirming.terms_of(quota))
     with visit.attempt():
-        if visit.posted:
-            confirming.require_unchanged(visit, quota)
         trial = await write(query=confirming.DRY_RUN)
         effects = [*when_spent_consequences(quota, trial.body), *confirming.warnings(trial)]
-        if visit.posted and confirming.goes_ahead(visit, effects):
+        review = replace(review, effects=effects, findings=_overruns(trial, await _in_namespaces(visit, quota)))
+        if visit.posted:
+            confirming.require_confirmed(visit, review)
             await write()
-            done = "warning" if action is Action.WARN else "denying"
-            raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done={done}")
-    return Screen(
-        "quota_action",
-        action=action.value,
-        effects=effects,
-        confirmation=confirming.confirmation(visit, effects),
-        **confirming.version(quota),
-    )
+            raise _switched(visit, action)
+    return Screen("quota_action", action=action.value, review=review)
+
+
+def _switched(visit: Visit, action: Action) -> web.HTTPSeeOther:
+    done = "warning" if action is Action.WARN else "denying"
+    return web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done={done}")
 
 
 async def delete(visit: Visit) -> Screen:
@@ -243,18 +262,17 @@ async def delete(visit: Visit) -> Screen:
     await visit.require("delete", "quotas", visit.namespace, visit.name)
     quota = cast("RawQuota", await visit.named("quotas"))
     path = path_of("quotas", visit.namespace, visit.name)
-    warnings: list[str] = []
+    review = Review("delete", confirming.terms_of(quota))
     is_removed_at_once = False
     # Only bindings keep a quota in use, and a quota with a selector has none. Its grants delay the removal by seconds.
     selects = selector_of(quota) is not None
     with visit.attempt():
         trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
-        warnings = confirming.warnings(trial)
+        review = replace(review, effects=confirming.warnings(trial))
         is_removed_at_once = trial.body["kind"] == "Status"
         if visit.posted:
-            if not confirming.is_confirmed(visit, confirming.fingerprints(quota["spec"], warnings)):
-                raise ConsoleError("The quota has changed in the meantime. Review it below, and then try again.", 409)
-            options = {"preconditions": {"uid": visit.form.get("uid", "")}}
+            confirming.require_confirmed(visit, review)
+            options = {"preconditions": {"uid": quota["metadata"]["uid"]}}
             stays = (await visit.call("DELETE", path, options)).body["kind"] != "Status"
             deleting = "deleting-selecting" if selects else "deleting"
             done = deleting if stays else "deleted"
@@ -262,9 +280,8 @@ async def delete(visit: Visit) -> Screen:
     return Screen(
         "quota_delete",
         quota=quota,
-        warnings=warnings,
+        review=review,
         is_removed_at_once=is_removed_at_once,
         selects=selects,
         finalizers=[name for name in quota["metadata"].get("finalizers", ()) if name != IN_USE],
-        confirmation=confirming.fingerprints(quota["spec"], warnings),
     )

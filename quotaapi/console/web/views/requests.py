@@ -1,6 +1,7 @@
 """The views that list, create, decide and withdraw QuotaRequests."""
 
 import re
+from dataclasses import replace
 from functools import partial
 from typing import cast
 
@@ -18,12 +19,14 @@ from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, new_object, path_of
 from quotaapi.console.model.grant_effects import companions, increases, more_text
-from quotaapi.console.model.headroom import headroom_by_binding, quota_to_request
+from quotaapi.console.model.headroom import headroom_by_binding, lifetimes_under, quota_to_request
 from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable, is_shared
 from quotaapi.console.readers import quota_reader
+from quotaapi.console.readers.quota_reader import DecisionQuotas
 from quotaapi.console.text.display import with_end
 from quotaapi.console.text.names import metric_word, quota_name_of
 from quotaapi.console.web import confirming
+from quotaapi.console.web.confirming import Review
 from quotaapi.console.web.models.fitting import lacking
 from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form
 from quotaapi.console.web.readers import listings
@@ -68,10 +71,10 @@ async def ask(visit: Visit) -> Screen:
         raise web.HTTPSeeOther(visit.request.rel_url.with_query(quota=quota_name_of(quota)))
     form = visit.form
     form.setdefault("suffix", name_suffix())
-    effects = None
+    review = None
     if visit.posted:
         with visit.attempt():
-            effects = await _send(visit, _request(visit, quota))
+            review = await _send(visit, quota, _request(visit, quota))
     else:
         form |= {f"spec.{name}": text for name, text in terms_form(lacking(quota, visit.clock())).items()}
     return Screen(
@@ -80,8 +83,8 @@ async def ask(visit: Visit) -> Screen:
         limits=applied_limits([quota]),
         budgets=applied_budgets([quota], visit.clock()),
         others=applied_limits(companions(quota, applied)),
-        effects=effects,
-        confirmation=confirming.confirmation(visit, effects),
+        lifetimes=lifetimes_under(quota, applied),
+        review=review,
     )
 
 
@@ -96,13 +99,13 @@ def _request(visit: Visit, quota: RawAppliedQuota) -> Object:
     return new_object("QuotaRequest", name=f"{_topic(asked)}-{form['suffix']}", spec=spec | asked)
 
 
-async def _send(visit: Visit, request: Object) -> list[str]:
-    """Creates the QuotaRequest and redirects, or returns the warnings that the user must confirm first."""
+async def _send(visit: Visit, quota: RawAppliedQuota, request: Object) -> Review:
+    """Creates the QuotaRequest and redirects, or returns the review that the user must confirm first."""
     write = partial(visit.call, "POST", path_of("quotarequests", visit.namespace), request)
     try:
-        effects = confirming.warnings(await write(query=confirming.DRY_RUN))
-        if not confirming.goes_ahead(visit, effects):
-            return effects
+        review = Review(request, confirming.terms_of(quota), confirming.warnings(await write(query=confirming.DRY_RUN)))
+        if not confirming.goes_ahead(visit, review):
+            return review
         await write()
     except AlreadyExists as error:
         # The name's random suffix is a hidden field of the form, so the user must have submitted this form
@@ -127,21 +130,18 @@ def _topic(asked: Object) -> str:
 async def decide(visit: Visit) -> Screen:
     """Shows one quota request. If the user may approve it, the view also has the form for granting or denying it."""
     request = await _readable_request(visit)
-    effects = None
+    review = None
     here = visit.namespace, visit.name
-    # The resourceVersion isn't used as a precondition, because a team could then keep its grant forever by
-    # constantly changing the request.
-    version = fingerprint(request["status"])
+    quotas = await quota_reader.quotas_for_decision(visit, request)
     decision = {}
     if visit.posted:
         with visit.attempt():
             decision = _decision(visit.form, request)
-            effects = await _decide(visit, request, decision, version)
+            review = await _decide(visit, request, decision, quotas)
     else:
         visit.form = terms_form(_offered(request))
         if is_granted(request):
             visit.form["message"] = request["status"].get("message", "")
-    quotas = await quota_reader.quotas_for_decision(visit, request)
     is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
     may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)
     warnings = await _warnings_as_requested(visit, request) if may_decide else []
@@ -151,34 +151,40 @@ async def decide(visit: Visit) -> Screen:
     return Screen(
         "request",
         request=request,
-        version=version,
+        version=confirming.fingerprints(confirming.terms_of(request), _quota_terms(quotas), warnings),
         quotas=quotas,
         increases=increases(request, _offered(request), quotas.applied, quotas.unapplied),
-        effects=effects,
+        review=review,
         chosen=decision.get("decision", ""),
         terms_shown=_terms_fingerprint(visit.form),
-        confirmation=confirming.fingerprints(decision, effects or ()),
         is_quota_owner=is_quota_owner,
         may_decide=may_decide,
         warnings=warnings,
-        warnings_shown=fingerprint(warnings),
         may_withdraw=(is_quota_owner or not is_relied_on) and await visit.may("delete", "quotarequests", *here),
     )
 
 
-async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, version: str) -> list[str]:
-    """Stores the decision and redirects, or returns the effects that must be confirmed first."""
-    if "decidedBy" in request["status"] and visit.form.get("version") != version:
-        raise ConsoleError(
-            "Someone has changed the decision in the meantime. Review it above, and then try again.", 409
-        )
+def _quota_terms(quotas: DecisionQuotas) -> object:
+    return confirming.terms_of(*quotas.applied, *filter(None, [quotas.unapplied]))
+
+
+async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quotas: DecisionQuotas) -> Review:
+    """Stores the decision and redirects, or returns the review that must be confirmed first."""
     path = _approval_path(visit)
     warnings = confirming.warnings(await visit.call("PUT", path, decision, query=confirming.DRY_RUN))
-    effects = [] if fingerprint(warnings) == visit.form.get("warningsShown") else warnings
+    # The resourceVersion isn't used as a precondition, because a team could then keep its grant forever by
+    # constantly changing the request.
+    changed = "Someone has changed the decision in the meantime. Review it above, and then try again."
+    confirming.require_unchanged(visit, confirming.terms_of(request), otherwise=changed)
+    if decision["decision"] == GRANT:
+        changed = "The quotas have changed in the meantime. Review the new limits above, and then try again."
+        confirming.require_unchanged(visit, _quota_terms(quotas), otherwise=changed)
+    effects = [] if confirming.has_seen(visit.form, "version", warnings) else warnings
     if is_granted(request):
         effects += _effects_on_grant(visit.namespace, request, decision)
-    if effects and not confirming.is_confirmed(visit, confirming.fingerprints(decision, effects)):
-        return effects
+    review = Review(decision, _quota_terms(quotas), effects)
+    if not confirming.goes_ahead(visit, review):
+        return review
     await visit.call("PUT", path, decision)
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
 
@@ -288,19 +294,14 @@ async def withdraw(visit: Visit) -> Screen:
     await visit.require("delete", "quotarequests", *here)
     request = await visit.named("quotarequests")
     path = path_of("quotarequests", *here)
-    warnings: list[str] = []
+    review = Review("withdraw", confirming.terms_of(request))
     with visit.attempt():
         if budget_metrics(request, "status", "granted"):
-            warnings = confirming.warnings(await visit.call("DELETE", path, query=confirming.DRY_RUN))
+            trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
+            review = replace(review, effects=confirming.warnings(trial))
         if visit.posted:
-            if not confirming.is_confirmed(visit, confirming.fingerprints(request["status"], warnings)):
-                change = "The request or its quota has changed in the meantime."
-                raise ConsoleError(f"{change} Review the request below, and then try again.", 409)
-            preconditions = {
-                "uid": visit.form.get("uid", ""),
-                "resourceVersion": request["metadata"]["resourceVersion"],
-            }
+            confirming.require_confirmed(visit, review)
+            preconditions = {name: request["metadata"][name] for name in ("uid", "resourceVersion")}
             await visit.call("DELETE", path, {"preconditions": preconditions})
             raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=withdrawn")
-    confirmation = confirming.fingerprints(request["status"], warnings)
-    return Screen("withdraw", warnings=warnings, request=request, confirmation=confirmation)
+    return Screen("withdraw", request=request, review=review)

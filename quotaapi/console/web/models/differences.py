@@ -1,0 +1,18 @@
+"""Compares the settings of an object before and after an edit, so that a review can name each change."""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+
+class Difference(NamedTuple):
+    """A setting with its old and its new value. A value is empty if the setting is absent."""
+
+    label: str
+    old: str
+    new: str
+
+
+def differences(old: Mapping[str, str], new: Mapping[str, str]) -> list[Difference]:
+    """Returns the settings that differ. Both arguments map each setting's label to its value."""
+    found = (Difference(label, old.get(label, ""), new.get(label, "")) for label in {**old, **new})
+    return [difference for difference in found if difference.old != difference.new]
