@@ -1,6 +1,6 @@
 """Finds the limits and budgets that an API request would exceed, and builds the error that refuses it."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from admission.attributes import Attributes
 from admission.quota.model.spending import SECOND, Spending, moment_of
@@ -20,7 +20,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import (
     TooFastForBudget,
     refusal_message,
 )
-from apis.meta import errors
+from apis.meta import errors, field_errors
 from apis.meta.types.units import ZERO, Nanos, spent_during, to_nano_hours, to_nano_millis
 
 
@@ -87,14 +87,20 @@ def refusal(
     shortages: Sequence[Shortage],
     objections: Sequence[str] = (),
     claim_bound: str | None = None,
+    defaulted: Mapping[str, str] | None = None,
 ) -> errors.StatusError:
     """Builds the 403 error for a refused request.
 
     The error has one cause for each exceeded limit or budget in `shortages`, and one for each message in
-    `objections`. `claim_bound` is a further objection, if the namespace has too many claims.
+    `objections`. `claim_bound` is a further objection, if the namespace has too many claims. Each field in
+    `defaulted` gets a cause that says where its value came from.
     """
     causes = [shortage.cause() for shortage in sorted(shortages, key=lambda found: found.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
+    if defaulted:
+        described = dict(zip(defaulted, field_errors.describe_defaults(defaulted), strict=False))
+        causes += [errors.Cause(OBJECTION, path, text) for path, text in described.items()]
+        objections = [*objections, *described.values()]
     if claim_bound:
         causes.append(errors.Cause(OBJECTION, CLAIM_COUNT, claim_bound))
         objections = [*objections, claim_bound]
