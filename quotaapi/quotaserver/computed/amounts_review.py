@@ -13,8 +13,9 @@ from admission.quota.charged_kind import Cost, Read
 from admission.shoots.reviewer import ShootReviewer, quota_figures
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.common.omitted_resources import declared_omitted
-from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM, charged_of
+from apis.garden.v1beta1.metering.quotaclaim import MAX_AMOUNT, QUOTA_CLAIM, charged_of
 from apis.meta.storage.record import Header
+from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.values import Object
 from quotaapi.quotaserver.computed.shoot_review import review_status
 
@@ -26,11 +27,16 @@ class _AmountsKind(ClaimKind):
     """Makes the quota check treat a review like a claim for exactly the given amounts.
 
     A real claim would also add 1 to the metric `quotaclaims`, which is the number of claims.
-    A review doesn't.
+    A review doesn't. An amount that is too large for a claim counts as the largest one, as it does in the meter.
     """
 
     def cost(self, _attributes: Attributes, claim: Object, _stored: Header, _read: Read) -> Cost:
-        return Cost(Header(charge=charged_of(claim)), {}, exempt=False, omitted=declared_omitted(claim, None))
+        metrics = {
+            name: text if nanos_of(text) <= MAX_AMOUNT * NANOS else str(MAX_AMOUNT)
+            for name, text in claim["spec"]["metrics"].items()
+        }
+        charge = charged_of({"spec": {"metrics": metrics}})
+        return Cost(Header(charge=charge), {}, exempt=False, omitted=declared_omitted(claim, None))
 
 
 async def review_amounts(reviewer: ShootReviewer, review: CreateAttributes) -> Object:

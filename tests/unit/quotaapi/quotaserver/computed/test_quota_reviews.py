@@ -214,6 +214,7 @@ async def test_amounts_are_judged_like_a_new_claim(reviews: Reviews) -> None:
     assert (fitting["allowed"], too_large["allowed"]) == (True, False)
     assert fitting["quotas"][0]["metrics"]["cpu"]["after"] == "20"
     assert [cause["reason"] for cause in too_large["causes"]] == ["QuotaExceeded"]
+    assert not (await answer({"metrics": {"cpu": "1e30", "gpu": 1}, **bound}))["allowed"]
     assert (await answer(yaml.safe_load(example("docs/reference/quota-rules.md", "review"))["spec"]))["allowed"]
     assert reviews.backend.commits == before
     for invalid in ({}, {"metrics": {"gpuz": "1"}}, {"metrics": {"cpu": "1"}, "shoot": a_shoot()}):
