@@ -11,7 +11,7 @@ from typing import Final
 
 import aiohttp
 
-from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, objections_of, omission_messages, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.text.names import metric_word
@@ -83,19 +83,7 @@ def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault
     if isinstance(error, NotFound) and text_at(error.details, "kind") == "namespaces":
         field = next((path for path in _NAMESPACE_FIELDS if form.get(path) == name), "")
         return [Fault(f'There is no namespace "{name}".', field)]
-    return _of_fields(error.causes) or [Fault(error.message), *_spent_amounts(error.causes)]
-
-
-def objections(review: Object) -> list[Fault]:
-    """Returns the reasons why a QuotaReview was denied.
-
-    Exceeded limits and budgets are left out, because callers display those separately.
-    """
-    reason = review.get("reason", "")
-    causes = review.get("causes", ())
-    if shortages := shortages_of(causes):
-        return list(map(Fault, (*omission_messages(shortages), *objections_of(causes))))
-    return (_of_fields(causes) or [Fault(reason)]) if reason else []
+    return field_faults(error.causes) or [Fault(error.message), *_spent_amounts(error.causes)]
 
 
 def label_of(path: str) -> str:
@@ -114,7 +102,7 @@ def label_of(path: str) -> str:
     return f"{label} of worker group {int(group[1]) + 1}" if group else label
 
 
-def _of_fields(causes: Sequence[Object]) -> list[Fault]:
+def field_faults(causes: Sequence[Object]) -> list[Fault]:
     """Returns a Fault for each cause of a Status that is a field error.
 
     Long field paths are truncated, because a webhook can send any text.

@@ -14,7 +14,7 @@ from admission.quota.model.usage import encode
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, canonical_name
-from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
+from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_noun, metric_title
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.garden.v1beta1.metering.cluster_reports import reports_for
@@ -54,7 +54,7 @@ from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
 from quotaapi.console.web.models.breakdowns import workloads_link
 from quotaapi.console.web.models.detail_columns import state_badge
-from quotaapi.console.web.models.fitting import machine_facts
+from quotaapi.console.web.models.fitting import limit_texts, machine_facts
 from quotaapi.console.web.models.form_fields import selector_text
 from quotaapi.console.web.models.object_columns import enforcement
 from quotaapi.console.web.models.price_fields import labels_text
@@ -166,6 +166,7 @@ _TEMPLATES: Final = Environment(
     lstrip_blocks=True,
 )
 _TEMPLATES.filters.update(
+    amount_phrase=amount_phrase,
     amounts=amounts_words,
     budgets=lambda quotas, now: tightest_budgets(applied_budgets(quotas, now)),
     budget_unit=unit_suffix,
@@ -175,6 +176,7 @@ _TEMPLATES.filters.update(
     approver_command=approver_command,
     estimate=estimate_text,
     highest_usage=highest_usage,
+    limit_texts=limit_texts,
     machine_facts=machine_facts,
     minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",
     money=PlainUnit.of(COST).text,

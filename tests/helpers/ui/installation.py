@@ -23,6 +23,7 @@ from tests.helpers.clients.api import have
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.fakes.front_proxy import Proxy
 from tests.helpers.fakes.host_cluster import Cluster, Object
+from tests.helpers.network.pki import Authority
 from tests.helpers.network.ports import bound
 from tests.helpers.server.aggregated import Authorities, BehindCluster, kubeconfig
 from tests.helpers.server.process import GROUP_PATH, STOP_SECONDS
@@ -87,6 +88,11 @@ class AggregatingCluster(Cluster):
     """If a test sets this to a list, it gets the path and query of each request to the API group."""
     _session: aiohttp.ClientSession | None = None
 
+    def __init__(self, authority: Authority) -> None:
+        super().__init__(authority)
+        self.limit_ranges: dict[str, list[Object]] = {}
+        """The LimitRanges of each namespace. Everyone may list them."""
+
     async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
         if request.path.startswith(GROUP_PATH):
             if self.forwarded is not None:
@@ -106,8 +112,10 @@ class AggregatingCluster(Cluster):
         return web.json_response({"status": {"allowed": allowed, "userInfo": self.tokens[user]}})
 
     async def _core_list(self, request: web.BaseRequest, user: str) -> web.StreamResponse:
-        """Lists namespaces or the secrets of one, if the visitor may."""
+        """Lists namespaces, or the secrets or LimitRanges of one, if the visitor may."""
         *place, resource = request.path.removeprefix("/api/v1/").split("/")
+        if resource == "limitranges":
+            return web.json_response({"metadata": {}, "items": self.limit_ranges.get(place[-1], [])})
         asked = {"verb": "list", "resource": resource, "namespace": place[-1] if place else ""}
         if not self.may({"user": user, "resourceAttributes": asked}):
             return web.json_response({"message": "forbidden"}, status=403)

@@ -163,9 +163,10 @@ def test_an_overdrawn_budget_shows_on_the_namespace(site) -> None:
     page.shows(".remaining .forecast", "56.00", "1 Jan")
 
 
-def test_a_spent_budget_refuses_pods_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
+def test_a_spent_budget_refuses_any_cost_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
     verdict = Reader(site.url, ADMIN, "/namespaces/red/fit-amounts")
-    verdict.submit({"metrics[requests.cpu]": "1"})
+    verdict.fill({"cost": "1"})
+    verdict.press("Check")
     page = Reader(site.url, ADMIN, "/namespaces/red")
 
     page.press("Request more budget")

@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import BinaryIO, Final
 
 from apis.garden.v1beta1.common.omitted_resources import omitted_resources
-from apis.kubernetes.pods import CONTAINER_FIELDS
 from apis.meta.encoding import codec
 from apis.meta.unstructured import controller_of, dict_at, group_of, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
+from quotaapi.console.model.estimates import with_default_resources
 
 _EXTENSIONS: Final = (".json", ".yaml", ".yml")
 _MAX_FILE_MIB: Final = 64
@@ -131,13 +131,7 @@ class Manifest:
 
     def with_default_resources(self, pod: Object) -> Object:
         """Returns a pod with the defaults from the file's LimitRanges, which a dry run can't know yet."""
-        spec = dict(pod["spec"])
-        for limit_range in self.of_kind("LimitRange", own_namespace(pod)):
-            for item in list_at(limit_range, "spec", "limits"):
-                if text_at(item, "type") == "Container":
-                    for field in spec.keys() & CONTAINER_FIELDS:
-                        spec[field] = [_with_defaults(container, item) for container in list_at(spec, field)]
-        return pod | {"spec": spec}
+        return with_default_resources(pod, self.of_kind("LimitRange", own_namespace(pod)))
 
     def missing_resources(self, pod: Object) -> Iterator[tuple[str, str]]:
         """Yields each ResourceQuota in the file that requires a request or limit that a pod lacks, with that metric."""
@@ -146,14 +140,3 @@ class Manifest:
             for name in dict_at(quota, "spec", "hard"):
                 if (metric := name if "." in name else f"requests.{name}") in omitted:
                     yield title_of(quota), metric
-
-
-def _with_defaults(container: Object, item: Object) -> Object:
-    """Applies one item of a LimitRange, like Kubernetes' `SetDefaults_LimitRangeItem` and the LimitRanger."""
-    limits = {**dict_at(item, "max"), **dict_at(item, "default")}
-    requests = {**dict_at(item, "min"), **limits, **dict_at(item, "defaultRequest")}
-    given = dict_at(container, "resources")
-    limits.update(dict_at(given, "limits"))
-    # A container's own limit becomes its request before the LimitRanger sees the pod.
-    requests.update({**dict_at(given, "limits"), **dict_at(given, "requests")})
-    return container | {"resources": {**given, "limits": limits, "requests": requests}}

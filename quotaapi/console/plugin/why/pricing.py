@@ -10,7 +10,6 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS, GpuWeights
-from admission.meter_pricing.pod_resources import pod_resources, with_default_requests
 from admission.meter_pricing.price_list import MeterPrices
 from admission.meter_pricing.quote import FIELD_MANAGER, ONLY_WARNS, parse_quote
 from admission.meter_pricing.resource_claims import requested_devices
@@ -18,7 +17,7 @@ from admission.meter_pricing.services import service_counts
 from admission.meter_pricing.volume_claims import broader_metrics, volume_claim_usage
 from admission.quota.model.usage import Usage, decode, encode
 from apis.garden.v1beta1.common.metric_names import ACCELERATORS, CLAIM_COUNT, COST
-from apis.garden.v1beta1.common.omitted_resources import OMITTED, Omitted, omitted_annotation, omitted_resources
+from apis.garden.v1beta1.common.omitted_resources import Omitted, omitted_resources
 from apis.garden.v1beta1.metering.meter import (
     DENY,
     PODS,
@@ -42,12 +41,13 @@ from apis.meta.types.quantity import NANOS
 from apis.meta.types.selectors import LabelSelector
 from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
-from quotaapi.console.client.calls import if_readable, new_object, path_of
+from quotaapi.console.client.calls import if_readable, path_of
 from quotaapi.console.client.team_roles import TEAM_ROLES
+from quotaapi.console.model.estimates import pod_usage, review_of, with_cost
+from quotaapi.console.model.review import EXCEEDED_QUOTA
 from quotaapi.console.plugin.why.lookup import Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import name_of
 from quotaapi.console.plugin.why.needs import Doubt, Need
-from quotaapi.console.plugin.why.verdict import EXCEEDED_QUOTA
 from quotaapi.kube.errors import Refused
 
 WITH_AMOUNTS: Final = (PODS, VOLUME_CLAIMS, SERVICES, RESOURCE_CLAIMS)
@@ -96,24 +96,16 @@ def _needs_meter(metric: str) -> bool:
 
 def built_in_usage(resource: ResourceType, obj: Object, weights: GpuWeights = DEFAULT_WEIGHTS) -> Usage:
     """Returns the usage that follows from an object alone. Raises ValueError for an invalid quantity."""
+    if resource.name == PODS:
+        return pod_usage(obj, weights)
     usage = {count_metric(resource.name): NANOS}
-    if resource.name == PODS and not is_gated(obj):
-        usage |= {PODS: NANOS} | pod_resources(with_default_requests(obj["spec"]), {}, weights=weights)
-    elif resource.name == VOLUME_CLAIMS:
+    if resource.name == VOLUME_CLAIMS:
         usage |= volume_claim_usage(obj, in_shoot=False)
     elif resource.name == SERVICES:
         usage |= service_counts(obj)
     elif resource.name == RESOURCE_CLAIMS:
         usage |= weights.with_slices(requested_devices(obj))
     return usage
-
-
-def review_of(usage: Usage, omitted: Omitted) -> Object:
-    """Returns the QuotaReview that asks about additional usage, from pods whose containers have `omitted` metrics."""
-    review = new_object("QuotaReview", spec={"metrics": encode(usage)})
-    if omitted:
-        review["metadata"] = {"annotations": {OMITTED: omitted_annotation(omitted)}}
-    return review
 
 
 def _metered_usage(resource: ResourceType, obj: Object, charge: Usage) -> Usage:
@@ -211,9 +203,7 @@ class Pricing:
         if resource.name == PODS:
             price.omitted = omitted_resources(obj["spec"])
         if spec:
-            prices = MeterPrices(spec)
-            rates = prices.highest(dict_at(obj, "spec", "nodeSelector"))
-            price.usage |= {COST: prices.cost(price.usage, rates), CLAIM_COUNT: NANOS}
+            price.usage = with_cost(price.usage, obj, spec)
         if meters is not None and not await self._lookup.is_standalone():
             labels = await self._lookup.future_labels(own_namespace(obj))
             is_selected = LabelSelector.of_object(dict_at(spec, "namespaceSelector")).matches(labels)

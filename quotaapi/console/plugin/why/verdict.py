@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
-from typing import Final
 
 from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from admission.quota.model.refusal import unspecified
@@ -25,13 +24,6 @@ from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
 from quotaapi.console.plugin.why.needs import Need, Timing, total_of
 from quotaapi.console.plugin.why.shortages import shortage_text
-
-EXCEEDED_QUOTA: Final = "exceeded quota"
-"""The phrase by which a quota problem is recognised in the text of a message.
-
-It is needed for messages that have no structured causes: warnings, and refusals by Kubernetes' own
-ResourceQuotas. Both quotaapi and Kubernetes guarantee this wording.
-"""
 
 
 @dataclass(slots=True)

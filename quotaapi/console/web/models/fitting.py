@@ -1,6 +1,6 @@
 """Computes the answer for the "Would it fit?" form.
 
-The form describes a Gardener cluster or a set of amounts. The server checks it in a QuotaReview, and this
+The form describes a Gardener cluster, pods or other amounts. The server checks it in a QuotaReview, and this
 module interprets the result. The answer says by how much each quota would be exceeded, and which other
 machine types might fit.
 """
@@ -10,19 +10,20 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Final, cast
 
-from apis.garden.v1beta1.common.amounts import exact_text, in_one_unit, parsed_nanos
-from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.common.amounts import exact_text, in_one_unit, is_size, parsed_nanos
+from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
 from apis.garden.v1beta1.common.metric_names import COST, format_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
-from apis.garden.v1beta1.quotas.refusal_causes import TooFastForBudget, refusal_message, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
-from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of
+from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of, text_of
 from apis.meta.types.units import spent_during, to_nano_hours
 from apis.meta.values import Object
 from quotaapi.console.model.headroom import Headroom
-from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits
 
+_MEBI: Final = 2**20 * NANOS
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
 """Maps each metric that depends on the machine type to the corresponding field of a CloudProfile's machine type."""
 
@@ -40,16 +41,36 @@ class Need:
         limit = self.of
         return max(0, limit.used_nanos + self.nanos - limit.limit.nanos) if self.nanos > 0 else 0
 
+    @property
+    def only_warns(self) -> bool:
+        return action_of(self.of.quota) is Action.WARN
+
     def texts(self) -> dict[str, str]:
-        """Returns the amounts `hard`, `left`, `needs` and `missing`, all formatted in the same unit."""
-        hard, _, left, needs, missing = self.of.texts(self.nanos, self.missing)
-        return {"hard": hard, "left": left, "needs": needs, "missing": missing}
+        """Returns the amounts `hard`, `left`, `needs` and `missing`, formatted for display."""
+        return _texts(self.of.name, self.of.limit, self.of.used_nanos, self.nanos)
 
     def to_ask(self) -> str:
-        """Returns the missing amount as an exact quantity, for use in a quota request."""
+        """Returns the missing amount as a quantity for a quota request. An odd size is rounded up to whole Mi."""
         text = self.texts()["missing"]
-        is_exact = parsed_nanos(text) == self.missing
-        return text if is_exact else exact_text(Quantity(self.missing, self.of.limit.format))
+        if parsed_nanos(text) == self.missing:
+            return text
+        if is_size(self.of.metric):
+            return text_of(self.missing + -self.missing % _MEBI, "BinarySI")
+        return exact_text(Quantity(self.missing, self.of.limit.format))
+
+
+def limit_texts(limit: ExceededLimit) -> dict[str, str]:
+    """Like `Need.texts`, but for the cause of a refusal."""
+    return _texts(limit.name, Quantity(limit.limited, limit.format), limit.used, limit.requested)
+
+
+def _texts(metric: str, hard: Quantity, used: int, needed: int) -> dict[str, str]:
+    amounts = max(0, hard.nanos - used), needed, max(0, used + needed - hard.nanos)
+    texts = dict(zip(("hard", "left", "needs", "missing"), in_one_unit(metric, hard, *amounts), strict=True))
+    # Under a limit such as 100G, the 64Gi that the user has entered would be hard to recognize.
+    if texts["needs"].startswith("~") and is_size(metric) and needed % _MEBI == 0:
+        texts["needs"] = text_of(needed, "BinarySI")
+    return texts
 
 
 def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
@@ -67,7 +88,8 @@ def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
     for budget in applied_budgets([quota], now):
         use = budget.use
         seconds = int(((budget.renews or budget.now) - budget.now).total_seconds())
-        if (missing := use.spent + to_nano_hours(spent_during(use.rate, seconds * 1000)) - use.hard) > 0:
+        missing = use.spent + to_nano_hours(spent_during(use.rate, seconds * 1000)) - use.hard
+        if missing > 0 or use.is_exhausted:
             # Ask for one more unit, because a budget that is exactly spent still causes refusals.
             budgets[budget.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
             end = {"expirationTime": f"{budget.renews - timedelta(days=1):%Y-%m-%d}"} if budget.renews else {}
@@ -103,21 +125,6 @@ def headroom_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> He
     return Headroom((), [quota for quota in applied if quota_of(quota) in charged], ())
 
 
-def refusing_budgets(review: Object, headroom: Headroom) -> list[AppliedBudget]:
-    """Returns the spent budgets that caused a QuotaReview to be denied."""
-    named = {(shortage.quota, shortage.metric) for shortage in shortages_of(review.get("causes", ()))}
-    return [budget for budget in headroom.spent if (quota_of(budget.quota), budget.metric) in named]
-
-
-def too_fast(review: Object) -> list[str]:
-    """Returns a message for each budget that the reviewed object would use up within a minute.
-
-    The server refuses such an object as a likely typing mistake, such as `cpu: 2Gi`.
-    """
-    shortages = shortages_of(review.get("causes", ()))
-    return [refusal_message([shortage]) for shortage in shortages if isinstance(shortage, TooFastForBudget)]
-
-
 def allowed_types(types: Iterable[Object], headroom: Headroom) -> list[Object]:
     """Returns the machine types that the quotas allow.
 
@@ -136,22 +143,15 @@ def deciding(needs: Iterable[Need]) -> list[Need]:
     """Returns one Need for each metric whose usage would change.
 
     If several quotas limit the metric, the one with the least headroom is used, because it decides whether
-    the object fits. The Needs that exceed their limit come first.
+    the object fits. A quota that only warns comes last. The Needs that exceed their limit come first.
     """
     found: dict[str, Need] = {}
-    for need in sorted(needs, key=lambda candidate: (-candidate.missing, candidate.of.left_nanos)):
+    for need in sorted(
+        needs, key=lambda candidate: (candidate.only_warns, -candidate.missing, candidate.of.left_nanos)
+    ):
         if need.nanos:
             found.setdefault(need.of.metric, need)
     return sorted(found.values(), key=lambda need: (not need.missing, need.of.metric))
-
-
-def shortages(needs: Iterable[Need]) -> dict[str, list[Need]]:
-    """Returns the needs that don't fit, grouped by the name of their quota."""
-    found: dict[str, list[Need]] = {}
-    for need in needs:
-        if need.missing:
-            found.setdefault(need.of.quota_name, []).append(need)
-    return found
 
 
 def candidates(needs: Sequence[Need], types: Sequence[Object], chosen: Object, machines: int) -> list[Object]:
@@ -161,10 +161,11 @@ def candidates(needs: Sequence[Need], types: Sequence[Object], chosen: Object, m
     ranges and policies.
     """
     old = resources_of(chosen)
+    denying = [need for need in needs if not need.only_warns]
 
     def fits(new: Mapping[str, int]) -> bool:
         change = {metric: (new[metric] - old[metric]) * machines for metric in old}
-        return not any(Need(need.of, need.nanos + change.get(need.of.metric, 0)).missing for need in needs)
+        return not any(Need(need.of, need.nanos + change.get(need.of.metric, 0)).missing for need in denying)
 
     def distance(machine: Object) -> list[int]:
         return [abs(nanos - old[metric]) for metric, nanos in resources_of(machine).items()]

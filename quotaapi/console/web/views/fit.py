@@ -1,34 +1,22 @@
-"""The two "Would it fit?" forms.
-
-One checks a Shoot cluster, and the other checks amounts that the user enters directly, such as 4 GPUs. Both
-get their answer by sending a QuotaReview to the server.
-"""
+"""The page of "Would it fit?" for a Gardener cluster. A QuotaReview gives the answer."""
 
 import asyncio
-from collections.abc import Sequence
-from typing import Final, cast
+from collections.abc import Mapping, Sequence
+from typing import Final
 
-from admission.meter_pricing.charged_metrics import meter_for
-from admission.quota.model.usage import Usage, encode
-from apis.garden.v1beta1.common.fields import Action, action_of
-from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
-from apis.garden.v1beta1.gardener.shoot import DEFAULT_BINDING_KIND
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, provider_of, workers_of
-from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.encoding import codec
-from apis.meta.types.quantity import NANOS
-from apis.meta.types.units import Nanos
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
-from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object, path_of
-from quotaapi.console.client.error_messages import objections
-from quotaapi.console.model.headroom import Headroom, bindings_of, headroom_of
-from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applied_limits
+from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object
+from quotaapi.console.model.headroom import Headroom
+from quotaapi.console.model.review import Answer
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.web.models import fitting
-from quotaapi.console.web.models.form_fields import Form, amounts, integer, name_suffix
-from quotaapi.console.web.readers import pickers
+from quotaapi.console.web.models.form_fields import Form, integer, name_suffix
+from quotaapi.console.web.readers import pickers, verdicts
 from quotaapi.console.web.visit import Screen, Visit
 
 _DEFAULTS: Final = {"binding": "", "machine": "", "volume": "", "least": "1", "most": "2", "size": "20"}
@@ -45,100 +33,37 @@ async def cluster(visit: Visit) -> Screen:
     await visit.require("create", "quotareviews", visit.namespace)
     visit.form = _DEFAULTS | visit.form
     offers = await pickers.offers(visit)
-    answer: dict[str, object] = {"review": None}
+    applied = await quota_reader.listed_applied(visit, visit.namespace)
+    answer: dict[str, object] = {"answer": None}
     if visit.posted:
         with visit.attempt():
-            answer = await _answer(visit, await _described(visit.form), offers)
-    bindings = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace))
+            answer = await _answer(visit, await _described(visit.form, offers), offers, applied or [])
+    stored = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace)) or ()
+    bindings = verdicts.usable_bindings(stored, applied)
     sees_profiles = bool(offers) or await visit.may("list", "cloudprofiles")
     return Screen("fit", bindings=bindings, offers=offers, sees_profiles=sees_profiles, **answer)
 
 
-async def _answer(visit: Visit, shoot: Object, offers: dict[str, Object]) -> dict[str, object]:
+async def _answer(
+    visit: Visit, shoot: Object, offers: Mapping[str, Object], applied: Sequence[RawAppliedQuota]
+) -> dict[str, object]:
     """Sends a QuotaReview for the cluster, and returns the template variables that display the result."""
-    review = await _review(visit, {"shoot": shoot})
-    applied = await quota_reader.listed_applied(visit, visit.namespace) or []
+    review = await _review(visit, shoot)
     needs = fitting.needs_of_review(review, applied)
-    headroom = fitting.headroom_of_review(review, applied)
     other_types = {}
     reason = ""
     # The review only lists quotas if the cluster is valid.
     if review.get("quotas") and not review["allowed"]:
         offer = offers.get(f"{text_at(shoot, 'spec', 'cloud', 'profile')}/{provider_of(shoot)}", {})
+        headroom = fitting.headroom_of_review(review, applied)
         other_types = await _other_types(visit, shoot, needs, headroom, offer.get("machineTypes", ()))
         reason = _reason(shoot)
-    return {
-        "review": review,
-        "objections": [*fitting.too_fast(review), *objections(review)],
-        "other_types": other_types,
-        "reason": reason,
-        **await _verdict(visit, needs, fitting.refusing_budgets(review, headroom)),
-    }
+    verdict = await verdicts.verdict(visit, Answer.of(review), needs, applied)
+    return {"review": review, "other_types": other_types, "reason": reason, **verdict}
 
 
-async def plain_amounts(visit: Visit) -> Screen:
-    """Shows the form that checks whether given amounts, such as 2 GPUs, would fit within a namespace's quotas."""
-    await visit.require("create", "quotareviews", visit.namespace)
-    applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
-    bindings = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace)) or ()
-    names = sorted(set[str]().union(*map(bindings_of, applied)))
-    binding = visit.form.setdefault("binding", next(iter(names), ""))
-    headroom = headroom_of(applied, binding, bindings)
-    review: Object = {}
-    needs: list[fitting.Need] = []
-    unchecked: list[fitting.Need] = []
-    if visit.posted:
-        with visit.attempt():
-            if binding not in ("", *names):
-                raise ConsoleError.at("binding", "This binding has been changed or deleted. Choose one again")
-            wanted = amounts(visit.form)
-            review = await _review(visit, _question(wanted, binding, bindings))
-            needs = fitting.needs_of_review(review, applied)
-            if not visit.form.get(f"metrics[{COST}]"):
-                unchecked = [need for need in needs if need.of.metric == COST and not need.missing]
-                needs = [need for need in needs if need not in unchecked]
-    return Screen(
-        "fit_amounts",
-        metrics=sorted({restriction.metric for restriction in (*applied_limits(applied), *applied_budgets(applied))}),
-        bindings=names,
-        headroom=headroom,
-        review=review,
-        cost_limits=[need.of for need in unchecked if action_of(need.of.quota) is Action.DENY],
-        objections=[*fitting.too_fast(review), *objections(review)],
-        has_bindings=bool(bindings),
-        **await _verdict(visit, needs, fitting.refusing_budgets(review, headroom)),
-    )
-
-
-def _question(wanted: Usage, binding: str, bindings: Sequence[Object]) -> Object:
-    """Returns the spec of the QuotaReview for the amounts in the form."""
-    implied = {CLAIM_COUNT: NANOS}  # Every charged object is a claim, or has one.
-    if any(nanos and meter_for(metric) == PODS for metric, nanos in wanted.items()):
-        # Users can't read the prices, so pods are assumed to cost something.
-        implied[COST] = Nanos(1)
-    spec: Object = {"metrics": encode(implied | wanted)}
-    if binding:
-        kinds = (found["kind"] for found in bindings if found["metadata"]["name"] == binding)
-        spec["secretBindingRef"] = {"kind": next(kinds, DEFAULT_BINDING_KIND), "name": binding}
-    return spec
-
-
-async def _verdict(visit: Visit, needs: Sequence[fitting.Need], spent: Sequence[AppliedBudget]) -> dict[str, object]:
-    """Returns the template variables for `verdict.html`."""
-    return {
-        "needs": fitting.deciding(needs),
-        "shortages": fitting.shortages(needs),
-        "spent": spent,
-        "may_ask": await visit.may("create", "quotarequests", visit.namespace),
-        "suffix": name_suffix(),
-    }
-
-
-async def _review(visit: Visit, spec: Object) -> Object:
-    question = new_object("QuotaReview", spec=spec)
-    answer = await visit.call("POST", path_of("quotareviews", visit.namespace), question)
-    status: Object = answer.body["status"]
-    return status
+async def _review(visit: Visit, shoot: Object) -> Object:
+    return await verdicts.review(visit, new_object("QuotaReview", spec={"shoot": shoot}))
 
 
 def _reason(shoot: Object) -> str:
@@ -169,7 +94,7 @@ async def _other_types(
         admitted = []
         for machine in fitting.candidates(needs, usable, types[own], machines)[:_MAX_TYPES]:
             worker["machineType"] = machine["name"]
-            if (await _review(visit, {"shoot": shoot}))["allowed"]:
+            if (await _review(visit, shoot))["allowed"]:
                 admitted.append(machine)
         worker["machineType"] = own
         if admitted:
@@ -177,10 +102,10 @@ async def _other_types(
     return found
 
 
-async def _described(form: Form) -> Object:
+async def _described(form: Form, offers: Mapping[str, Object]) -> Object:
     """Returns the Shoot that the user pasted into the form or, if there is none, one built from the form's fields."""
     if "manifest" not in form:
-        return _built(form)
+        return _built(form, offers)
     try:
         # Decoding may take a second.
         value = (await asyncio.to_thread(codec.decode_yaml, form["manifest"].encode())).value
@@ -194,7 +119,7 @@ async def _described(form: Form) -> Object:
     return value
 
 
-def _built(form: Form) -> Object:
+def _built(form: Form, offers: Mapping[str, Object]) -> Object:
     """Builds a Shoot from the form.
 
     The region, zone and version are placeholders. The API requires them, but they don't affect the quota
@@ -210,7 +135,8 @@ def _built(form: Form) -> Object:
         "autoScalerMax": integer(form["most"]),
     }
     if provider not in OWN_VOLUMES:
-        worker |= {"volumeType": form["volume"], "volumeSize": f"{form['size']}Gi"}
+        volume = _volume_type(form["volume"], profile, offers.get(f"{profile}/{provider}", {}))
+        worker |= {"volumeType": volume, "volumeSize": f"{form['size']}Gi"}
     cloud = {
         "profile": profile,
         "region": "any",
@@ -218,4 +144,13 @@ def _built(form: Form) -> Object:
         provider: {"workers": [worker], "zones": ["any"]},
     }
     spec = {"cloud": cloud, "kubernetes": {"version": "any"}}
-    return new_object("Shoot", name="would-it-fit", spec=spec)
+    # The name of an existing Shoot would make the review check an update.
+    return new_object("Shoot", name=f"fit-{name_suffix()}", spec=spec)
+
+
+def _volume_type(chosen: str, profile: str, offer: Object) -> str:
+    """Returns the chosen volume type, or else the CloudProfile's first. Raises ConsoleError if it is another's."""
+    names = [volume["name"] for volume in offer.get("volumeTypes", ())]
+    if chosen and names and chosen not in names:
+        raise ConsoleError.at("volume", f"The machine types of {profile} can only use {some_names(names, 10)}")
+    return chosen or next(iter(names), "")

@@ -3,7 +3,8 @@
 import re
 from dataclasses import replace
 from functools import partial
-from typing import cast
+from typing import Final, cast
+from urllib.parse import parse_qsl, urlencode
 
 from aiohttp import web
 
@@ -29,10 +30,14 @@ from quotaapi.console.web import confirming
 from quotaapi.console.web.confirming import Review
 from quotaapi.console.web.models.fitting import lacking
 from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form
+from quotaapi.console.web.models.increases import THEN
 from quotaapi.console.web.readers import listings
 from quotaapi.console.web.views import start
 from quotaapi.console.web.visit import Screen, Visit, fingerprint
 from quotaapi.kube.errors import AlreadyExists, Forbidden, Refused
+
+_MAX_CARRIED_REASON: Final = 400
+"""The length up to which a reason is copied to the next request. A longer one might not fit into an address."""
 
 
 async def index(visit: Visit) -> Screen:
@@ -52,7 +57,7 @@ async def ask(visit: Visit) -> Screen:
     """Shows the form for requesting more of the quota in the query parameter `quota`.
 
     If that parameter is missing, the user chooses among the namespace's quotas that a request can raise,
-    unless there is only one.
+    unless there is only one. Parameters that are named after fields fill those in.
     """
     await visit.require("create", "quotarequests", visit.namespace)
     applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
@@ -75,6 +80,8 @@ async def ask(visit: Visit) -> Screen:
     if visit.posted:
         with visit.attempt():
             review = await _send(visit, quota, _request(visit, quota))
+    elif prepared := {name: text for name, text in visit.query.items() if name.startswith("spec.")}:
+        form |= prepared
     else:
         form |= {f"spec.{name}": text for name, text in terms_form(lacking(quota, visit.clock())).items()}
     return Screen(
@@ -113,7 +120,20 @@ async def _send(visit: Visit, quota: RawAppliedQuota, request: Object) -> Review
         name = request["metadata"]["name"]
         advice = "To change it, withdraw it and send a new request."
         raise ConsoleError(f"You have already sent this request as {name}. {advice}", 409) from error
-    raise web.HTTPSeeOther(f"/namespaces/{visit.namespace}?done=asked")
+    raise web.HTTPSeeOther(_after_request(visit))
+
+
+def _after_request(visit: Visit) -> str:
+    """Returns the address of the next request that "Would it fit?" has prepared, or else of the namespace."""
+    if not (further := visit.request.query.getall(THEN, [])):
+        return f"/namespaces/{visit.namespace}?done=asked"
+    fields = dict(parse_qsl(further[0]))
+    if day := visit.form.get("spec.expirationTime"):
+        fields["spec.expirationTime"] = day
+    if len(reason := visit.form["spec.reason"]) <= _MAX_CARRIED_REASON:
+        fields["spec.reason"] = reason
+    query = [*fields.items(), *((THEN, later) for later in further[1:]), ("done", "asked-first")]
+    return f"/namespaces/{visit.namespace}/ask?{urlencode(query)}"
 
 
 def _topic(asked: Object) -> str:

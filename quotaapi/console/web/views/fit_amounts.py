@@ -1,0 +1,148 @@
+"""The page of "Would it fit?" for pods, and for other amounts such as licenses. A QuotaReview gives the answer."""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import cast
+
+from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.gardener.secretbindings import quotas_of
+from apis.garden.v1beta1.metering.meter import PODS
+from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, Shortage
+from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.meta.types.units import Nanos
+from apis.meta.values import Object
+from quotaapi.console.client.calls import ConsoleError, if_allowed
+from quotaapi.console.client.error_messages import Fault
+from quotaapi.console.model.estimates import review_of
+from quotaapi.console.model.headroom import headroom_of
+from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applied_limits
+from quotaapi.console.model.review import Answer
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.display import unenforced
+from quotaapi.console.web.models import fit_questions, fitting
+from quotaapi.console.web.models.fit_questions import Question
+from quotaapi.console.web.readers import verdicts
+from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.kube.errors import Forbidden, Refused
+from quotaapi.kube.listing import list_all
+
+
+async def amounts(visit: Visit) -> Screen:
+    """Shows the forms that check whether pods, or other amounts, would fit within a namespace's quotas."""
+    await visit.require("create", "quotareviews", visit.namespace)
+    applied = cast("list[RawAppliedQuota]", await visit.items("appliedquotas", visit.namespace))
+    stored = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace)) or ()
+    bindings = verdicts.usable_bindings(stored, applied)
+    selecting = headroom_of(applied).quotas
+    answer: dict[str, object] = {"answer": None}
+    if visit.posted:
+        with visit.attempt():
+            answer = await _answer(visit, applied, bindings)
+    bound = _restricted(_listed_by(bindings.values(), applied))
+    others = bound | {metric for metric in _restricted(selecting) if not fit_questions.is_of_pods(metric)}
+    if others and COST in _restricted(selecting):
+        others.add(COST)
+    return Screen(
+        "fit_amounts",
+        pod_metrics=fit_questions.pod_fields(_restricted(selecting)),
+        other_metrics=sorted(others),
+        bindings=bindings if bound else {},
+        has_bindings=bool(stored),
+        **answer,
+    )
+
+
+def _restricted(quotas: Sequence[RawAppliedQuota]) -> set[str]:
+    return {restriction.metric for restriction in (*applied_limits(quotas), *applied_budgets(quotas))}
+
+
+def _listed_by(bindings: Iterable[Object], applied: Sequence[RawAppliedQuota]) -> list[RawAppliedQuota]:
+    listed = {ref for binding in bindings for ref in quotas_of(binding)}
+    return [quota for quota in applied if quota_of(quota) in listed]
+
+
+async def _answer(
+    visit: Visit, applied: Sequence[RawAppliedQuota], bindings: Mapping[str, Object]
+) -> dict[str, object]:
+    """Checks the form that was posted, and returns the template variables that display the result."""
+    is_about_pods = "binding" not in visit.form
+    binding = visit.form.get("binding", "")
+    if binding not in ("", *bindings):
+        raise ConsoleError.at("binding", "This binding has been changed or deleted. Choose one again")
+    quotas = [*headroom_of(applied).quotas, *_listed_by([bindings[binding]] if binding else (), applied)]
+    if is_about_pods:
+        question = fit_questions.about_pods(visit.form, await _limit_ranges(visit), await _meter_spec(visit))
+        if COST in question.unknown and _spent_money(quotas):
+            # Pods cost something, and a spent budget refuses any cost, so the amount doesn't matter.
+            question = replace(question, usage=question.usage | {COST: Nanos(1)})
+    else:
+        question = fit_questions.about_amounts(visit.form)
+    status = await verdicts.review(visit, _review(question, binding))
+    answer = Answer.of(status)
+    inactive = unenforced(quotas) if is_about_pods else ()
+    answer = replace(
+        answer,
+        shortages=[shortage for shortage in answer.shortages if not _is_guessed(shortage, question)],
+        objections=[*map(Fault, question.objections), *answer.objections],
+        unchecked=list(_doubts(question, quotas)),
+        warnings=[*answer.warnings, *(f"the quota {name} {why}" for name, why in inactive)],
+    )
+    needs = [need for need in fitting.needs_of_review(status, applied) if need.of.metric not in question.unknown]
+    return await verdicts.verdict(visit, answer, needs, applied)
+
+
+def _spent_money(quotas: Sequence[RawAppliedQuota]) -> list[AppliedBudget]:
+    return [budget for budget in applied_budgets(quotas) if budget.metric == COST and budget.use.is_exhausted]
+
+
+def _review(question: Question, binding: str) -> Object:
+    review = review_of(question.usage, question.omitted)
+    if binding:
+        kind, _, name = binding.partition("/")
+        review["spec"]["secretBindingRef"] = {"kind": kind, "name": name}
+    return review
+
+
+def _is_guessed(shortage: Shortage, question: Question) -> bool:
+    return isinstance(shortage, ExceededLimit) and shortage.metric in question.unknown
+
+
+def _doubts(question: Question, quotas: Sequence[RawAppliedQuota]) -> Iterator[str]:
+    """Yields a sentence for each limit or budget that could refuse an amount that is unknown."""
+    denying = [quota for quota in quotas if action_of(quota) is Action.DENY]
+    if COST in question.unknown and COST not in question.usage:
+        for budget in _spent_money(denying):
+            yield f"The cost budget of {budget.quota_name} is spent, so this only fits if it has no price."
+    for limit in applied_limits(denying):
+        if limit.metric not in question.unknown:
+            continue
+        if limit.metric == COST:
+            yield (
+                f"{limit.quota_name} also limits the cost, and has {limit.left} per hour left. "
+                "Enter the cost, or check your manifest with `kubectl quota why -f FILE`."
+            )
+        else:
+            yield (
+                f"{limit.quota_name} also limits `{limit.metric}`. "
+                "Enter it, because you may not list the LimitRanges that could give it a default."
+            )
+
+
+async def _limit_ranges(visit: Visit) -> list[Object] | None:
+    """Returns the namespace's LimitRanges, or None if the user may not list them."""
+    path = f"/api/v1/namespaces/{visit.namespace}/limitranges"
+    try:
+        return (await list_all(visit.visitor.client, path, {}, lambda obj: obj))[0]
+    except Forbidden:
+        return None
+    except Refused as error:
+        if error.status != 404:  # A stand-alone server has no LimitRanges.
+            raise
+        return []
+
+
+async def _meter_spec(visit: Visit) -> Object | None:
+    """Returns the spec of the Meter for pods, or None if there is none that the user may read."""
+    meters = await if_allowed(visit.items("meters", "", f"metadata.name={PODS}"))
+    return meters[0]["spec"] if meters else None
