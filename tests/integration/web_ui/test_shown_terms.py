@@ -1,10 +1,10 @@
 """What the pages about lifetimes, requests and bindings say is what the server does."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_quota, a_request, a_shoot
@@ -188,6 +188,19 @@ def test_extend_promises_no_grant_for_a_total(site, home, share: int, age: int) 
     assert mentions(text, f"{home}/total", "8 days")
     assert not mentions(text, "automatically")
     assert not mentions(text, "Request a longer lifetime")
+
+
+def test_extend_says_that_the_lifetime_of_a_cluster_in_its_grace_period_has_ended(site, home) -> None:
+    have_cluster(site, home, share=14)
+    began = datetime.now(UTC) - timedelta(10)
+    shoot = a_shoot("old", namespace=home)
+    shoot["metadata"]["annotations"] = {CREATION_TIME: format_rfc3339(began)}
+    site.have(shoot)
+    change(site, home, "share", clusterLifetimeDays=5)
+
+    page = member(site, home, f"/clusters/{home}/old/extend")
+
+    page.shows(f"{WARNING} p", "5 days", "ended", f"{began + timedelta(5):%F}")
 
 
 def test_a_second_click_on_the_switch_reports_the_same_success(site, home) -> None:

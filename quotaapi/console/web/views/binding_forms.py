@@ -49,7 +49,7 @@ class OwnedAccounts:
     secrets: Sequence[str]
     bindings: Sequence[Object]
     totals: dict[str, RawQuota]
-    deleted_totals: Sequence[QuotaRef]
+    deleted_totals: Sequence[QuotaRef] = ()
 
     @property
     def in_use(self) -> list[str]:
