@@ -243,7 +243,7 @@ def test_the_life_of_a_request_by_keyboard(site, browser, home, namespace) -> No
     browser.press("Take back")
     browser.shows(EFFECT, namespace, "4 more CPUs")
     browser.press("Confirm")
-    browser.sees("Denied")
+    browser.sees("Revoked")
 
     browser.open(f"{site.url}/requests/{name}", user)
     assert not browser.offers("Approve")
