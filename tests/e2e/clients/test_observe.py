@@ -149,10 +149,10 @@ def check_page(address: str, sums: Sums, total: Counter[str]) -> None:
     assert numbers(page.text("hourly")) == [rounded(rate)]
     assert abs(numbers(page.text("monthly"))[0] - rate * 730) <= Decimal("0.5")
     (everything,) = page.rows()
-    used = [numbers(everything[title])[0] for title in ("GPUs", "CPUs", "Memory")]
-    pending = [sum(numbers(everything[title])[1:]) for title in ("GPUs", "CPUs", "Memory")]
-    running_now = [total["gpus"] - total["waiting"], total["cpus"], total["memory"]]
-    assert [whole - part for whole, part in zip(used, pending, strict=True)] == running_now
+    titles = ("GPUs (requests.amd.com/gpu)", "GPUs (requests.nvidia.com/gpu)", "CPUs", "Memory")
+    figures = (numbers(everything[title]) for title in titles)
+    amd, nvidia, cpus, memory = (used - sum(pending) for used, *pending in figures)
+    assert [amd + nvidia, cpus, memory] == [total["gpus"] - total["waiting"], total["cpus"], total["memory"]]
     assert "%" not in start
     assert "enforced" not in start
 
