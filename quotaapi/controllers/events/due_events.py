@@ -63,7 +63,9 @@ def request_event(request: Object, now: datetime) -> ClusterEvent | None:
     if found is None or found["reason"] == PENDING:
         return None
     occurrence = f"{found['lastUpdateTime']} {found['message']}"
-    return _change_event(request, found, now, warning=found["status"] != "True", occurrence=occurrence)
+    # People select these events by the phase, so a revoked grant has the reason Denied too.
+    condition = {**found, "reason": request["status"]["phase"]}
+    return _change_event(request, condition, now, warning=found["status"] != "True", occurrence=occurrence)
 
 
 def _change_event(
