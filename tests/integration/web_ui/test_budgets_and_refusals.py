@@ -214,7 +214,7 @@ def test_a_quota_is_switched_to_deny_and_back(site) -> None:
     stale = Reader(site.url, ADMIN, "/quotas/platform/trial/action")
     page.press("Switch to Warn")
     stale.press("Switch to Warn")
-    assert (stale.status, spec_of(site, "trial")) == (409, before)
+    assert (stale.url, spec_of(site, "trial")) == (page.url, before)
 
 
 def test_a_quota_that_warns_says_which_rules_for_shoots_still_apply(site) -> None:

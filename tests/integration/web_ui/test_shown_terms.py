@@ -164,8 +164,7 @@ def test_request_more_prefers_the_fullest_quota_that_refuses(site, home) -> None
     page.press("Request more")
 
     assert page.url.endswith(f"quota={home}/share")
-    (suggested,) = member(site, home, f"/namespaces/{home}/ask").texts("h2:has(.badge)")
-    assert mentions(suggested, f"{home}/share", "Suggested")
+    member(site, home, f"/namespaces/{home}/ask").shows("h2", f"{home}/share", "Suggested")
 
 
 def test_the_request_form_names_the_shorter_lifetime_of_the_total(site, home) -> None:
