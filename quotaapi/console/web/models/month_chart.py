@@ -81,7 +81,7 @@ class MonthChart:
         to_come = period_points([day.to_come / NANOS for day in self.days], below=spent)
         shapes = [
             Shape("columns", "series-1", spent, "Cost per day"),
-            Shape("columns", "series-1 faint", to_come, "Forecast at the current rate"),
+            Shape("columns", "series-1 faint", to_come, "Forecast"),
         ]
         if total := self.previous_total:
             points = period_points([(day.previous or 0) / NANOS for day in self.days])

@@ -1,6 +1,6 @@
 """Computes a bill's forecast for the current month.
 
-The forecast assumes that everything that is running now keeps running, just as a budget's `exhaustionTime` does.
+The forecast assumes that nothing new starts, that each Shoot runs until it expires, and that all else keeps running.
 Amounts of money are in nanos (billionths of the currency unit). This module does no I/O.
 """
 
@@ -8,14 +8,15 @@ from collections.abc import Iterator, Mapping
 from datetime import UTC, date, datetime, time, timedelta
 
 from admission.quota.model.books import Books, Owners
-from admission.quota.model.usage import rate_of
+from admission.quota.model.spending import millis_of
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA, Groupings
 from apis.meta.types.times import next_month
-from apis.meta.types.units import ZERO, NanoHours, Nanos, spent_during, to_nano_hours
+from apis.meta.types.units import ZERO, NanoHours, to_nano_hours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.accounts import included_accounts
 from quotaapi.quotaserver.reports.bill.query import BillQuery
+from quotaapi.quotaserver.reports.bill.rates import Rate
 from quotaapi.quotaserver.reports.bill.rows import money, nearest_cent, round_to_cents
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 
@@ -28,22 +29,22 @@ def has_forecast(query: BillQuery) -> bool:
     return is_this_month and query.has_metric(COST) and has_rows
 
 
-def forecast(query: BillQuery, sums: BillSums, books: Mapping[str, Books]) -> Object:
-    """Returns a bill's `forecast` field. `sums` has the cost so far, and `books` each account's current usage."""
+def forecast(query: BillQuery, sums: BillSums, books: Mapping[str, Books], rates: Mapping[str, Rate]) -> Object:
+    """Returns a bill's `forecast` field. `sums` has the cost so far, and `rates` what each account will spend."""
     costs = sums.costs()
     total = sums.period_cost()
     days: dict[date, NanoHours] = {}
     for start, end, owners in _remaining_periods(query.now, books):
-        total_hourly = Nanos(0)
+        counted = []
         for included in included_accounts(query.scope, query.group_by, owners):
-            hourly = rate_of(books[included.account].used).get(COST, ZERO)
-            to_come = _cost(hourly, start, end)
+            to_come = _cost(rates[included.account], start, end)
             for name in included.groups:
                 costs[name] = costs.get(name, ZERO) + to_come
             if not included.is_repeated:
                 total += to_come
-                total_hourly += hourly
-        days |= _remaining_days(total_hourly, start, end)
+                counted.append(rates[included.account])
+        endings = [ending for rate in counted for ending in rate.endings]
+        days |= _remaining_days(Rate(sum((rate.hourly for rate in counted), ZERO), endings), start, end)
     names = sorted(costs)
     exact = [costs[name] for name in names]
     rounded = map(nearest_cent, exact) if query.group_by == BY_QUOTA else round_to_cents(exact)
@@ -72,18 +73,17 @@ def _next_midnight(now: datetime) -> datetime:
     return datetime.combine(now.date() + timedelta(1), time(), UTC)
 
 
-def _remaining_days(hourly: Nanos, now: datetime, end: datetime) -> dict[date, NanoHours]:
+def _remaining_days(rate: Rate, now: datetime, end: datetime) -> dict[date, NanoHours]:
     days = {}
     start = now
-    while hourly and start < end:
-        midnight = _next_midnight(start)
-        days[start.date()] = _cost(hourly, start, midnight)
-        start = midnight
+    while start < end and (cost := _cost(rate, start, _next_midnight(start))):
+        days[start.date()] = cost
+        start = _next_midnight(start)
     return days
 
 
-def _cost(hourly: Nanos, start: datetime, end: datetime) -> NanoHours:
-    return to_nano_hours(spent_during(hourly, (end - start) // timedelta(milliseconds=1)))
+def _cost(rate: Rate, start: datetime, end: datetime) -> NanoHours:
+    return to_nano_hours(rate.cost(millis_of(start), millis_of(end)))
 
 
 def daily_costs(costs: Mapping[date, NanoHours]) -> list[Object]:

@@ -6,7 +6,7 @@ from datetime import date, datetime
 from apis.garden.v1beta1.common.fields import MAX_METRICS
 from apis.garden.v1beta1.common.metric_names import COST, measures_of
 from apis.garden.v1beta1.reports.bill import DAY, MAX_PAGE_ROWS
-from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_ITEM, BY_NAMESPACE, Groupings
+from apis.garden.v1beta1.reports.groupings import BY_CLUSTER, BY_ITEM, BY_NAMESPACE, BY_WORKLOAD, Groupings
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (
@@ -61,6 +61,11 @@ class BillQuery:
     def needs_items(self) -> bool:
         """Whether the rows come from the days' line items."""
         return self.group_by in (BY_ITEM, BY_CLUSTER)
+
+    @property
+    def borrows_items(self) -> bool:
+        """Whether the rows need the line items that a quota with bindings can borrow (see `month_spending.py`)."""
+        return bool(self.scope.quota) and (self.needs_items or self.group_by == BY_WORKLOAD)
 
     def has_metric(self, metric: str) -> bool:
         return not self.metrics or not self.metrics.isdisjoint(measures_of(metric))
