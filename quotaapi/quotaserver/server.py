@@ -38,6 +38,7 @@ from quotaapi.quotaserver.computed.applied_quota_rest import AppliedQuotaRest
 from quotaapi.quotaserver.computed.divisible_quota_rest import DivisibleQuotaRest
 from quotaapi.quotaserver.computed.quota_review_rest import QuotaReviewRest
 from quotaapi.quotaserver.config import QuotaConfig
+from quotaapi.quotaserver.expiration_metrics import expiration_metrics
 from quotaapi.quotaserver.heartbeat_store import HeartbeatCollector, HeartbeatStore
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, LimitRangeTracker, NewestRecords, PricedMetrics
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
@@ -162,7 +163,9 @@ def _implement(config: QuotaConfig, post_start: PostStartHook, server: Server) -
         close_admission=evaluator.close,
         collectors=[_QueueCollector(evaluator), HeartbeatCollector(reader, server.clock)],
         slow_metrics=lambda: chain(
-            quota_metrics(reader, scans, config.max_child_quota_series, server.clock), recorder.metrics()
+            quota_metrics(reader, scans, config.max_child_quota_series, server.clock),
+            expiration_metrics(reader, scans),
+            recorder.metrics(),
         ),
         newest_time=partial(newest_time, reader),
         routine_subresources=("status", "heartbeat"),

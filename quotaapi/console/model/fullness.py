@@ -41,6 +41,12 @@ class Fullness:
         return min(levels, key=_LEVELS.index, default="ok")
 
     @property
+    def fullest(self) -> AppliedLimit | AppliedBudget | None:
+        """The limit or budget with the highest usage, or None if there is none."""
+        candidates: list[AppliedLimit | AppliedBudget] = [*self.budgets, *self.limits]
+        return max(candidates, key=lambda limit: (limit.percent, limit.level == "over"), default=None)
+
+    @property
     def is_about_budget(self) -> bool:
         """Reports whether one of the budgets is in a worse state than all of the limits, and so determines `level`."""
         return all(limit.level != self.level for limit in self.limits)

@@ -53,7 +53,7 @@ def limit_row(limit: AppliedLimit) -> Row:
         "Metric": metric_word(limit.name),
         "Used": used,
         "Limit": hard,
-        "Percent": f"{limit.percent}%",
+        "Percent": limit.percent_text,
         "Left": left,
         "Over": over,
     }

@@ -7,6 +7,7 @@ from typing import Final
 from apis.garden.v1beta1.common.fields import quota_of, some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.garden.v1beta1.quotas.appliedquota import currency_of, with_currency
 from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.reports.groupings import BY_QUOTA
@@ -19,6 +20,7 @@ from quotaapi.console.client.team_roles import TEAM_ROLES
 from quotaapi.console.model.limits import is_shared
 from quotaapi.console.plugin.output.view import View, note
 from quotaapi.console.plugin.quotas.eviction_table import print_evictions
+from quotaapi.console.plugin.quotas.next_expirations import print_next_expirations
 from quotaapi.console.plugin.quotas.quota_summary import QuotaSummary, print_quota_list
 from quotaapi.console.plugin.quotas.remaining import binding_warnings, print_remaining
 from quotaapi.console.plugin.refusals import other_refusals, print_urgent, read_recent
@@ -65,6 +67,8 @@ async def show(session: Session, view: View, only: Choice) -> None:
     print_urgent(session, view, refusals)
     if applied:
         await _print_namespaces(session, view, await _own_team_first(session, applied), bindings)
+    if session.namespace and not only and (listed or any(quota["status"].get(SHOOT.plural) for quota in applied or ())):
+        await print_next_expirations(session, view)
     has_evictions = await print_evictions(session, view, everything)
     managed = _not_yet_shown(summaries, () if only else trees, applied or ())
     if managed and (applied or has_evictions):

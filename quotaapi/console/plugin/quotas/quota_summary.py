@@ -39,10 +39,7 @@ class QuotaSummary:
     @property
     def fullest(self) -> AppliedLimit | AppliedBudget | None:
         """The limit or budget with the highest usage, or None if there is none or the usage is unknown."""
-        candidates: list[AppliedLimit | AppliedBudget] = [*self.fullness.budgets, *self.fullness.limits]
-        if not self.fullness.measured:
-            return None
-        return max(candidates, key=lambda limit: (limit.percent, limit.level == "over"), default=None)
+        return self.fullness.fullest if self.fullness.measured else None
 
 
 def print_quota_list(
@@ -90,16 +87,16 @@ def _list_row(summary: QuotaSummary) -> Row:
     fullest = summary.fullest
     usage = "<no limits>" if summary.fullness.measured else "<unknown>"
     if fullest:
-        usage = _usage_phrase(fullest)
+        usage = usage_phrase(fullest)
     return {
         "Quota": full_name(summary.quota),
-        "Used": f"{fullest.percent}%" if fullest else "-",
+        "Used": fullest.percent_text if fullest else "-",
         "Highest usage": f"{usage} (Warn)" if only_warns(summary.quota) else usage,
         "Runs out": _runs_out(summary.fullness.budgets),
     }
 
 
-def _usage_phrase(limit: AppliedLimit | AppliedBudget) -> str:
+def usage_phrase(limit: AppliedLimit | AppliedBudget) -> str:
     """Returns text such as `6 of 8 GPUs`, `410 of 500 GPU hours` or `99.50 of 1,000.00 EUR`."""
     if isinstance(limit, AppliedLimit):
         amounts = gauges.limit_gauge(limit).amounts
