@@ -7,6 +7,7 @@ from typing import Final
 from quotaapi.apiserver.options.config import Config, ConfigError
 
 OPTIONAL_PLUGINS: Final = (
+    "AffectedShootWarnings",
     "CreatedBy",
     "DeletionConfirmation",
     "LimitRanger",

@@ -18,11 +18,14 @@ By default, the server isn't permitted to read secrets. It then assumes that the
 so. An outage is different: a request that depends on the answer fails.
 """
 
+from collections.abc import Iterator
+
 from admission.attributes import Attributes
 from admission.claims import CLAIM_KIND, FOR_OBSERVATION
 from admission.cluster_lookups import ReferenceChecker
 from admission.plugins.lookups import SHOOTS, Bindings, Profiles
 from admission.quota.model.usage import decode, difference
+from admission.quota.model.views import BindingView
 from admission.quota.write_rules.charged_change import CHECKED_BINDINGS
 from admission.shoots.kind import SHOOT_KIND
 from admission.shoots.prices.demand import is_reduction, provider_of, same_demand
@@ -30,6 +33,7 @@ from admission.shoots.prices.price_lists import of_record
 from apis.garden.storage_keys import split_object_key
 from apis.garden.v1beta1.gardener.secretbindings import (
     BINDING_PLURALS,
+    PROFILE_LABEL,
     allows_missing,
     missing_reference,
     missing_warning,
@@ -40,6 +44,7 @@ from apis.garden.v1beta1.metering.quotaclaim import charged_of
 from apis.group import GROUP
 from apis.meta.errors import StatusError
 from apis.meta.field_errors import invalid, object_not_found
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 PROFILE = "spec.cloud.profile"
@@ -120,6 +125,8 @@ class ReferenceManager:
         attributes.relied_on[CHECKED_BINDINGS] = set() if binding is None else {binding.uid}
         if binding is None:
             return  # Quota admission refuses it.
+        if attributes.old is None and attributes.resource.plural == SHOOTS:
+            attributes.warnings.extend(_other_profile(attributes.obj, binding))
         try:
             exists = await self._checker.secret_exists(*binding.secret, cached=not binding.allows_missing)
         except StatusError:
@@ -133,6 +140,16 @@ class ReferenceManager:
             if binding.allows_missing:
                 raise attributes.forbidden(why)
             attributes.warnings.append(f"{why}: nothing can be provisioned without it")
+
+
+def _other_profile(shoot: Object | None, binding: BindingView) -> Iterator[str]:
+    """Yields a warning if a binding is meant for another cloud. Gardener didn't enforce that label either."""
+    if binding.profile not in ("", profile := text_at(shoot, "spec", "cloud", "profile")):
+        yield (
+            f"spec.cloud.secretBindingRef: the binding {split_object_key(binding.key)[2]} has the label "
+            f"{PROFILE_LABEL}={binding.profile}, but the Shoot uses the CloudProfile {profile}. It will be billed to "
+            "that binding's account. If that is a mistake, create the Shoot again with another binding"
+        )
 
 
 def _shoot_grows(shoot: Object, old: Object | None) -> bool:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from admission.quota.model.usage import QuotaLimit, limits_of
 from apis.garden.v1beta1.common.fields import Action, action_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
-from apis.garden.v1beta1.gardener.secretbindings import allows_missing, secret_of
+from apis.garden.v1beta1.gardener.secretbindings import PROFILE_LABEL, allows_missing, secret_of
 from apis.garden.v1beta1.quotas.budget import WhenSpent, declared_when_spent, when_spent_of
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quota import parent_of
@@ -14,7 +14,7 @@ from apis.garden.v1beta1.quotas.quota_fields import DEFAULT_WARN_AT_PERCENT, Sco
 from apis.garden.v1beta1.quotas.refusal_causes import NextSteps
 from apis.meta.storage.record import Record
 from apis.meta.types.units import NanoHours, Nanos
-from apis.meta.unstructured import is_terminating
+from apis.meta.unstructured import is_terminating, text_at
 from apis.meta.values import Object, valueclass
 
 
@@ -86,6 +86,8 @@ class BindingView:
     quota_keys: tuple[str, ...]
     allows_missing: bool
     terminating: bool
+    profile: str = ""
+    """The CloudProfile that the binding's label says it is for."""
 
 
 def quota_view(key: str, obj: Object) -> QuotaView:
@@ -167,5 +169,6 @@ def binding_view_of(key: str, obj: Object) -> BindingView:
         secret=secret_of(obj),
         quota_keys=quota_keys(obj),
         allows_missing=allows_missing(obj),
+        profile=text_at(obj, "metadata", "labels", PROFILE_LABEL),
         terminating=is_terminating(obj),
     )

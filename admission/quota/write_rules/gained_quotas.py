@@ -7,6 +7,8 @@ quota that replaces another and would delete clusters sooner: that project is li
 
 import math
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
 
 from admission.quota.ledgers.quota_account import QuotaAccount
 from admission.quota.model.usage import Usage
@@ -14,8 +16,11 @@ from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.common.amounts import shown_amount
 from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.quota_warnings import overrun_effect
-from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, ExhaustedBudget, Shortage
+from apis.garden.v1beta1.quotas.refusal_causes import NO_NEXT_STEPS, ExceededLimit, ExhaustedBudget, Shortage
+from apis.meta.abridging import some_of
 from apis.meta.types.units import to_nano_hours
+
+_MAX_NAMED_GRANTS: Final = 5
 
 
 def obstacles(
@@ -29,7 +34,8 @@ def obstacles(
     name = project.quota.ref
     if replaced is None:
         return refused, [f"to limit the project now, add only the quota {name}, which it may exceed"] if refused else []
-    exceeded = project.refuse(used)
+    # A project can't request more of a quota before its binding has it.
+    exceeded = replace(project, quota=replace(project.quota, next_steps=NO_NEXT_STEPS)).refuse(used)
     if (
         exceeded
         and used.get("shoots")
@@ -97,9 +103,15 @@ def _problem(shortage: Shortage) -> str:
     return f"the {shortage.name} budget will be spent within a minute"
 
 
-def removal_warnings(added: Sequence[QuotaView], removed: Sequence[QuotaView]) -> Iterator[str]:
-    """Yields a warning for each quota that a binding loses, unless it gains another one with the same scope."""
+def removal_warnings(added: Sequence[QuotaView], leaving: Sequence[QuotaAccount]) -> Iterator[str]:
+    """Yields warnings about the quotas that a binding loses without a replacement, and about their grants."""
     replaced = {quota.scope for quota in added}
-    for quota in removed:
+    for account in leaving:
+        quota = account.quota
         if quota.scope not in replaced:
             yield f"quotas: the quota {quota.ref} was removed, so its limits stop applying to this binding"
+        if grants := sorted(account.usage.grants):
+            yield (
+                f"quotas: these grants stay with the quota {quota.ref}, and only apply to bindings that list it: "
+                f"{some_of(grants, _MAX_NAMED_GRANTS)}"
+            )

@@ -23,7 +23,6 @@ from admission.quota.write_rules.protection import GRANTS
 from apis.garden.storage_keys import object_key, retired_spending_key, split_object_key
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.quotas.budget import WhenSpent
-from apis.garden.v1beta1.quotas.quota_warnings import longer_lifetime_effect
 from apis.garden.v1beta1.quotas.quotarequest import unlimited_errors
 from apis.meta import field_errors
 from apis.meta.encoding import codec
@@ -64,6 +63,7 @@ class RequestChange(ObjectChange):
             self.warnings = (
                 *self._recurring(quota, balances.dependencies.clock()),
                 *self._more_days(quota, balances),
+                *self._outlasting(quota, balances),
                 *self._less_budget(quota),
             )
             if enter:
@@ -133,9 +133,25 @@ class RequestChange(ObjectChange):
         if after > before and quota.lifetime is not None:
             days = quota.lifetime.days + granted_days(self._ledger(balances, quota).grants) + after - before
             yield (
-                f"the lifetime becomes {days} days from creation, so {longer_lifetime_effect()}. "
-                "The dates won't move back when the grant ends or is revoked"
+                f"the lifetime becomes {days} days from creation, so existing Shoots will expire later, unless a user "
+                "chose their date or it is already beyond the new lifetime. Spent budgets and the lifetimes of other "
+                "quotas still apply. The dates won't move back when the grant ends or is revoked"
             )
+
+    def _outlasting(self, quota: QuotaView, balances: Balances) -> Iterator[str]:
+        """Yields a warning if Shoots can go on using higher limits after the grant has ended."""
+        until = text_at(self._obj, "status", "granted", "expirationTime")
+        if not (until and (after := self._after) and after.get("metrics")):
+            return
+        ledger = self._ledger(balances, quota)
+        if quota.lifetime is not None:
+            days = quota.lifetime.days + granted_days({**ledger.grants, self._name: after})
+            how_long = f"one from the last day can run for {days} more day{'s' * (days != 1)}"
+        elif ledger.used.get("shoots"):
+            how_long = "they keep running until they expire or are deleted"
+        else:
+            return
+        yield f"when the grant ends at {until}, clusters that already use it are not stopped: {how_long}"
 
     def _less_budget(self, quota: QuotaView) -> Iterator[str]:
         """Yields a warning if the change takes back budget from a quota that stops workloads once it is spent."""

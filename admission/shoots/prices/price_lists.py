@@ -130,7 +130,8 @@ def nanos(value: object) -> Nanos:
     return nanos_of(text)
 
 
-def _parse(profile: Object) -> ProfilePrices:
+def of_object(profile: Object) -> ProfilePrices:
+    """Returns the price lists of a valid CloudProfile."""
     spec = profile.get("spec", {})
     return {provider: _list(spec[provider]) for provider in PROVIDERS if provider in spec}
 
@@ -190,4 +191,4 @@ def _usable(item: Mapping[str, Any]) -> bool:
     return item.get("usable") is not False
 
 
-_profiles: ParsedRecords[ProfilePrices] = ParsedRecords(_parse)
+_profiles: ParsedRecords[ProfilePrices] = ParsedRecords(of_object)

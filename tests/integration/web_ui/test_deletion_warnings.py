@@ -18,9 +18,10 @@ from tests.helpers.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
-SHORTER = ("existing Shoots", "deleted", "7 days", "extended")
-LATER = ("existing Shoots", "later", "chose")
-UNLIMITED = ("existing Shoots", "no longer limits", "chose")
+SHORTER = ("1 existing Shoot", "deleted earlier", "7 days")
+LATER = ("1 existing Shoot", "later")
+UNLIMITED = ("1 existing Shoot", "no longer expire")
+GRANTED = ("existing Shoots", "later", "chose")
 
 
 @pytest.fixture
@@ -46,6 +47,11 @@ def warnings(site: Installation, method: str, path: str, body: Object) -> str:
     return real.headers.get("Warning", "")
 
 
+def lifespan(shoot: Object) -> timedelta:
+    metadata = shoot["metadata"]
+    return parse_rfc3339(metadata["annotations"][EXPIRATION]) - parse_rfc3339(metadata["creationTimestamp"])
+
+
 def have_request(site: Installation, project: str, **terms) -> None:
     request = a_request(namespace=project, quota="trial", **terms)
     request["spec"]["quotaRef"]["namespace"] = project
@@ -53,8 +59,7 @@ def have_request(site: Installation, project: str, **terms) -> None:
 
 
 @pytest.mark.parametrize(
-    ("quota", "days", "facts"),
-    [("trial", 7, SHORTER), ("plain", 7, SHORTER), ("trial", 30, LATER), ("trial", None, UNLIMITED)],
+    ("quota", "days", "facts"), [("trial", 7, SHORTER), ("trial", 30, LATER), ("trial", None, UNLIMITED)]
 )
 def test_changing_a_lifetime(site, project: str, quota: str, days: int | None, facts: tuple[str, ...]) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{project}/{quota}/edit")
@@ -84,7 +89,7 @@ def test_changing_the_quotas_of_a_binding(site, project: str, quotas: list[str],
     text = warnings(site, "PATCH", f"{project}/crosssecretbindings/binding", patch)
 
     assert [facts for facts in (SHORTER, LATER, UNLIMITED) if mentions(text, *facts)] == expected
-    assert "existing Shoots" not in warnings(site, "PATCH", f"{project}/crosssecretbindings/unused", patch)
+    assert "existing Shoot" not in warnings(site, "PATCH", f"{project}/crosssecretbindings/unused", patch)
 
 
 def test_the_pages_that_bind_and_unbind_warn_before_they_change_anything(site, project: str) -> None:
@@ -110,11 +115,7 @@ def test_losing_one_of_two_lifetimes_promises_no_unlimited_life(site, project: s
     bind("trial", "long")
     removed = warnings(site, "PATCH", f"{project}/quotas/long", {"spec": {"clusterLifetimeDays": None}})
 
-    for text in (unbound, removed):
-        assert mentions(text, *UNLIMITED)
-        assert not mentions(text, "never")
-    assert mentions(unbound, f"{project}/long")
-    assert not mentions(unbound, f"{project}/trial")
+    assert "existing Shoot" not in unbound + removed
 
 
 def test_a_shorter_lifetime_is_confirmed_once(site, project: str) -> None:
@@ -123,15 +124,15 @@ def test_a_shorter_lifetime_is_confirmed_once(site, project: str) -> None:
     page.press("Save")
 
     [effect] = page.texts(EFFECT)
-    assert mentions(effect, *SHORTER, "granted")
+    assert mentions(effect, *SHORTER)
 
 
 def test_granting_days(site, project: str) -> None:
     have_request(site, project, days=30)
     approval = f"{project}/quotarequests/request/approval"
 
-    Reader(site.url, ADMIN, f"/requests/{project}/request").shows(WARNING, *LATER, "revoked")
-    assert mentions(warnings(site, "PUT", approval, {"decision": "Grant"}), *LATER, "44 days", "revoked")
+    Reader(site.url, ADMIN, f"/requests/{project}/request").shows(WARNING, *GRANTED, "revoked")
+    assert mentions(warnings(site, "PUT", approval, {"decision": "Grant"}), *GRANTED, "44 days", "revoked")
     assert warnings(site, "PUT", approval, {"decision": "Deny"}) == ""
 
 
@@ -166,6 +167,8 @@ def test_show_has_the_lifetime_once_on_a_terminal(site, project: str, capsys, mo
 def test_leaving_granted_days_behind_promises_no_later_date(site, project: str) -> None:
     have_request(site, project, days=60)
     site.api("PUT", f"namespaces/{project}/quotarequests/request/approval", {"decision": "Grant"}).raise_for_status()
+    shoot = f"namespaces/{project}/shoots/shoot"
+    wait_until(lambda: lifespan(site.api("GET", shoot).json()) == timedelta(days=74))
     patch = {"quotas": [{"namespace": project, "name": "long"}]}
 
     text = warnings(site, "PATCH", f"{project}/crosssecretbindings/binding", patch)

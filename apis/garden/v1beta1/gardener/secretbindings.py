@@ -36,6 +36,9 @@ A valid binding has at most one quota per scope. This limit just keeps that chec
 ALLOW_MISSING = f"quota.{GROUP}/allow-missing-references"
 """The annotation that allows a binding to be created before its secret and its quotas exist."""
 
+PROFILE_LABEL = f"cloudprofile.{GROUP}/name"
+"""The label with which Gardener marks the CloudProfile that a binding's account belongs to."""
+
 _Rules = Callable[[Object, Object | None], Iterator[FieldError]]
 
 
