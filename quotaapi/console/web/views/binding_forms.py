@@ -1,11 +1,11 @@
 """The forms that manage bindings.
 
 A binding gives a team's namespace access to a cloud account, and lists the quotas that limit its use. There
-are three forms:
+are two forms here, and `end_access.py` has a third:
 
-* `bind` puts a namespace's use of an account under a quota. It creates a binding if there is none.
+* `bind` puts a namespace's use of an account under a quota. It creates a binding if there is none, and otherwise
+  replaces the binding's quota of the same scope, if it has one.
 * `unbind` removes a quota from a binding.
-* `end_access` deletes a namespace's bindings to an account.
 """
 
 from collections import Counter
@@ -26,7 +26,7 @@ from apis.meta.unstructured import is_terminating, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object, path_of
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.text.names import full_name, namespace_and_name
+from quotaapi.console.text.names import full_name
 from quotaapi.console.web import confirming
 from quotaapi.console.web.confirming import Review
 from quotaapi.console.web.models.form_fields import name_in, name_suffix
@@ -82,6 +82,30 @@ class OwnedAccounts:
     def totals_in(self, binding: Object) -> list[str]:
         own = set(map(QuotaRef.to, self.totals.values()))
         return [key.name for key in quotas_of(binding) if key in own]
+
+
+@dataclass(frozen=True, slots=True)
+class _Change:
+    """Adds quotas to a binding. They replace those of the same scope in one update, so it never lacks a limit."""
+
+    binding: Object
+    added: Sequence[QuotaRef]
+    replaced: Sequence[QuotaRef]
+
+    @classmethod
+    def of(cls, binding: Object, added: Sequence[RawQuota], listed: Sequence[RawAppliedQuota]) -> "_Change":
+        scopes = {quota["spec"]["scope"] for quota in added}
+        rivals = {quota_of(quota) for quota in listed if quota["spec"]["scope"] in scopes}
+        return cls(binding, list(map(QuotaRef.to, added)), [key for key in quotas_of(binding) if key in rivals])
+
+    @property
+    def quotas(self) -> list[QuotaRef]:
+        return [*(key for key in quotas_of(self.binding) if key not in self.replaced), *self.added]
+
+    @property
+    def words(self) -> str:
+        added, replaced = (" and ".join(map(str, keys)) for keys in (self.added, self.replaced))
+        return f"{added} instead of {replaced}" if replaced else added
 
 
 async def accounts(visit: Visit, namespace: str) -> OwnedAccounts:
@@ -154,11 +178,12 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> Review:
     existing = [
         binding for binding in found if secret_of(binding) == (namespace, secret) and not is_terminating(binding)
     ]
-    changes = [(binding, added) for binding in existing if (added := lacking(binding))]
+    listed = await _listed_quotas(visit, target_namespace, existing)
+    changes = [_Change.of(binding, added, listed) for binding in existing if (added := lacking(binding))]
     has_total = existing and all(map(known.totals_in, existing))
     effects = _doubts_about_total(visit, known, secret) if wants_total and not has_total else []
-    effects += [text for binding, added in changes for text in await _effects(visit, binding, added)]
-    writes = [_addition(visit, binding, added) for binding, added in changes]
+    effects += [text for change in changes for text in await _effects(visit, change)]
+    writes = [_write(visit, change) for change in changes]
     if not existing:
         taken = any(other["metadata"]["name"] == secret for other in found)
         binding = _new_binding(namespace, secret, lacking({}), is_name_taken=taken)
@@ -167,7 +192,7 @@ async def _bind(visit: Visit, quota: RawQuota, known: OwnedAccounts) -> Review:
         # A user who has cleared the checkbox needs no warning that the binding lacks the account's total.
         if visit.form.get("total"):
             effects += confirming.warnings(await create(query=confirming.DRY_RUN))
-    terms = confirming.terms_of(*lacking({}), *existing, *await _listed_quotas(visit, target_namespace, existing))
+    terms = confirming.terms_of(*lacking({}), *existing, *listed)
     review = Review([target_namespace, secret, bool(wants_total)], terms, effects)
     if not confirming.goes_ahead(visit, review):
         return review
@@ -184,9 +209,9 @@ def _new_binding(namespace: str, secret: str, quotas: Iterable[RawQuota], *, is_
     )
 
 
-def _addition(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> confirming.Write:
-    sentence = f"The binding {full_name(binding)} counts against {' and '.join(map(full_name, quotas))}."
-    return sentence, partial(_set_quotas, visit, binding, [*quotas_of(binding), *map(QuotaRef.to, quotas)])
+def _write(visit: Visit, change: _Change) -> confirming.Write:
+    sentence = f"The binding {full_name(change.binding)} counts against {change.words}."
+    return sentence, partial(_set_quotas, visit, change.binding, change.quotas)
 
 
 async def _listed_quotas(visit: Visit, namespace: str, bindings: Sequence[Object]) -> list[RawAppliedQuota]:
@@ -224,49 +249,11 @@ def _doubts_about_total(visit: Visit, known: OwnedAccounts, secret: str) -> list
     return []
 
 
-async def _effects(visit: Visit, binding: Object, quotas: Sequence[RawQuota]) -> list[str]:
-    """Describes the effects of adding `quotas` to a binding, including the server's warnings from a dry run."""
-    name = full_name(binding)
-    added = " and ".join(full_name(quota) for quota in quotas)
-    warnings = await _set_quotas(visit, binding, [*quotas_of(binding), *map(QuotaRef.to, quotas)], dry_run=True)
-    return [f"The binding {name} uses this account. Its clusters and claims will count against {added}.", *warnings]
-
-
-async def end_access(visit: Visit) -> Screen:
-    """Shows and handles the form that deletes all of a namespace's bindings to a cloud account.
-
-    A binding that is in use remains until the last cluster or claim that uses it is gone.
-    """
-    namespace = visit.namespace
-    account = visit.query.get("account", "")
-    found = [
-        binding
-        for binding in await quota_reader.listed_bindings(visit, namespace)
-        if "/".join(secret_of(binding)) == account
-    ]
-    if not (bindings := [binding for binding in found if not is_terminating(binding)]):
-        raise ConsoleError(f"The namespace {namespace} has no access to the account {account}.", 404)
-    for binding in bindings:
-        await visit.require("delete", BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))
-    review = Review("end access", confirming.terms_of(*bindings))
-    if visit.posted:
-        with visit.attempt():
-            confirming.require_confirmed(visit, review)
-            await confirming.send_all(visit, [_deletion(visit, binding) for binding in bindings])
-            raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
-    return Screen(
-        "end_access",
-        account=account,
-        names=sorted({binding["metadata"]["name"] for binding in bindings}),
-        users=await listings.users_of_bindings(visit, namespace, bindings),
-        review=review,
-    )
-
-
-def _deletion(visit: Visit, binding: Object) -> confirming.Write:
-    path = path_of(BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))
-    options = {"preconditions": {"uid": binding["metadata"]["uid"]}}
-    return f"The {binding['kind']} {full_name(binding)} was deleted.", partial(visit.call, "DELETE", path, options)
+async def _effects(visit: Visit, change: _Change) -> list[str]:
+    """Describes the effects of a change, including the server's warnings from a dry run."""
+    warnings = await _set_quotas(visit, change.binding, change.quotas, dry_run=True)
+    uses = f"The binding {full_name(change.binding)} uses this account."
+    return [f"{uses} Its clusters and claims will count against {change.words}.", *warnings]
 
 
 async def unbind(visit: Visit) -> Screen:

@@ -1,0 +1,92 @@
+"""The form that ends a namespace's access to a cloud account. It deletes the bindings, and revokes their grants.
+
+A grant belongs to the namespace and the quota, so without that, it would apply again after the next Bind.
+"""
+
+from collections.abc import Sequence
+from functools import partial
+
+from aiohttp import web
+
+from apis.garden.v1beta1.common.fields import quota_of
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, quotas_of, secret_of
+from apis.garden.v1beta1.quotas.quotadecision import DENY
+from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
+from apis.meta.unstructured import is_terminating
+from apis.meta.values import Object
+from quotaapi.console.client.calls import ConsoleError, path_of
+from quotaapi.console.model.headroom import active_grants
+from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.names import full_name, namespace_and_name
+from quotaapi.console.web import confirming
+from quotaapi.console.web.confirming import Review
+from quotaapi.console.web.readers import listings
+from quotaapi.console.web.visit import Screen, Visit
+from quotaapi.kube.kube_api import KubeResponse
+
+
+async def end_access(visit: Visit) -> Screen:
+    """Shows and handles the form. A binding that is in use remains until its last cluster or claim is gone."""
+    namespace = visit.namespace
+    account = visit.query.get("account", "")
+    usable = [
+        binding for binding in await quota_reader.listed_bindings(visit, namespace) if not is_terminating(binding)
+    ]
+    if not (bindings := [binding for binding in usable if "/".join(secret_of(binding)) == account]):
+        raise ConsoleError(f"The namespace {namespace} has no access to the account {account}.", 404)
+    for binding in bindings:
+        await visit.require("delete", BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))
+    grants = await _grants(visit, bindings, [binding for binding in usable if binding not in bindings])
+    ending = [grant for grant in grants if await _may_revoke(visit, grant)]
+    review = Review("end access", confirming.terms_of(*bindings, *grants))
+    with visit.attempt():
+        trials = [await _revoke(visit, grant, query=confirming.DRY_RUN) for grant in ending]
+        review = Review(review.change, review.terms, [text for trial in trials for text in confirming.warnings(trial)])
+        if visit.posted:
+            confirming.require_confirmed(visit, review)
+            # The grants go first, because this page can't be opened again once the bindings are gone.
+            writes = [
+                (f"The grant {full_name(grant)} was revoked.", partial(_revoke, visit, grant)) for grant in ending
+            ]
+            await confirming.send_all(visit, [*writes, *(_deletion(visit, binding) for binding in bindings)])
+            raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
+    return Screen(
+        "end_access",
+        account=account,
+        names=sorted({binding["metadata"]["name"] for binding in bindings}),
+        users=await listings.users_of_bindings(visit, namespace, bindings),
+        ending=ending,
+        staying=[grant for grant in grants if grant not in ending],
+        review=review,
+    )
+
+
+async def _grants(visit: Visit, bindings: Sequence[Object], others: Sequence[Object]) -> list[RawQuotaRequest]:
+    """Returns the namespace's grants on the quotas that `bindings` list, and that none of the `others` does."""
+    kept = {quota for binding in others for quota in quotas_of(binding)}
+    lost = {quota for binding in bindings for quota in quotas_of(binding)} - kept
+    requests = await quota_reader.listed_requests(visit, visit.namespace)
+    if requests is None:
+        requests = await quota_reader.requests_of_quotas(visit, sorted(lost), visit.namespace) or []
+    return [grant for grant in active_grants(requests) if quota_of(grant) in lost]
+
+
+async def _may_revoke(visit: Visit, grant: RawQuotaRequest) -> bool:
+    is_owner = await visit.may("approve", "quotas", *quota_of(grant))
+    return is_owner and await visit.may("update", "quotarequests/approval", *namespace_and_name(grant))
+
+
+async def _revoke(visit: Visit, grant: RawQuotaRequest, *, query: dict[str, str] | None = None) -> KubeResponse:
+    decision = {
+        "metadata": {"uid": grant["metadata"]["uid"]},
+        "decision": DENY,
+        "message": "The namespace's access to the account has ended.",
+    }
+    path = f"{path_of('quotarequests', *namespace_and_name(grant))}/approval"
+    return await visit.call("PUT", path, decision, query=query or {})
+
+
+def _deletion(visit: Visit, binding: Object) -> confirming.Write:
+    path = path_of(BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))
+    options = {"preconditions": {"uid": binding["metadata"]["uid"]}}
+    return f"The {binding['kind']} {full_name(binding)} was deleted.", partial(visit.call, "DELETE", path, options)
