@@ -1,30 +1,40 @@
-"""A sponsor and two projects set up a trial account as docs/gardener/accounts.md describes it."""
+"""A sponsor and two projects set up a trial account and use it, as the two guides describe it, with their own roles."""
 
 import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 from subprocess import CompletedProcess
 
 import pytest
 
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.values import Object
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.people import person, refusal, wait_allowed
 from tests.helpers.kubernetes.sessions import follow
+from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 PAGE = "docs/gardener/accounts.md"
+TRIALS = "docs/gardener/trials.md"
 
 
 def own(text: str) -> str:
     """Renames the namespaces and the CloudProfile, which other tests use too."""
-    return re.sub(r"\b(garden-(?:trial|blue|green)|sky)\b", r"\1-guide", text)
+    return re.sub(r"\b(garden-(?:trial|blue|green|red|yellow)|sky)\b", r"\1-guide", text)
 
 
 def block(name: str) -> str:
     return own(example(PAGE, name))
+
+
+def recipe(name: str) -> str:
+    return own(example(TRIALS, name))
 
 
 @pytest.fixture
@@ -33,38 +43,98 @@ def _cleaned_up(cluster: RealCluster) -> Iterator[None]:
     cluster.kubectl(
         "delete",
         "namespace",
-        *own("garden-trial garden-blue garden-green").split(),
+        *own("garden-trial garden-blue garden-green garden-red garden-yellow").split(),
         "--wait=false",
         "--ignore-not-found",
     )
     cluster.kubectl("delete", "clusterrolebinding/sponsors", own("cloudprofile/sky"), "--ignore-not-found")
 
 
-@pytest.mark.usefixtures("_cleaned_up")
-def test_only_the_project_with_the_exception_gets_a_gpu(cluster: RealCluster) -> None:
-    def apply(who: Path, text: str, *, check: bool = True) -> CompletedProcess[bytes]:
-        return cluster.kubectl("apply", "-f", "-", config=who, stdin=text.encode(), check=check)
+class Trial:
+    """The account of the first guide, with its first cluster. The attributes are kubeconfigs."""
 
-    cluster.shell(block("preparation"))
-    sponsor = person(cluster, "guide-sponsor", "sponsors")
-    blue = person(cluster, "guide-blue", "blue")
-    green = person(cluster, "guide-green", "green")
-    wait_allowed(cluster, green, "create", "shoots", "-n", own("garden-green"))
+    def __init__(self, cluster: RealCluster) -> None:
+        self.cluster = cluster
+        cluster.shell(block("preparation"))
+        self.sponsor = person(cluster, "guide-sponsor", "sponsors")
+        self.blue = person(cluster, "guide-blue", "blue")
+        self.green = person(cluster, "guide-green", "green")
+        wait_allowed(cluster, self.green, "create", "shoots", "-n", own("garden-green"))
+        for name in ("cloud-profile", "quotas", "trial-bindings"):
+            self.apply(self.sponsor, block(name))
+        self.apply(self.blue, block("first-shoot"))
+        follow(cluster, block("first-result"), self.blue)
 
-    for name in ("cloud-profile", "quotas", "trial-bindings"):
-        apply(sponsor, block(name))
-    apply(blue, block("first-shoot"))
-    follow(cluster, block("first-result"), blue)
-    before = refusal(apply(blue, block("gpu-shoot"), check=False))
+    def apply(self, who: Path, text: str, *, check: bool = True) -> CompletedProcess[bytes]:
+        return self.cluster.kubectl("apply", "-f", "-", config=who, stdin=text.encode(), check=check)
 
-    apply(blue, block("gpu-request"))
-    follow(cluster, block("approval"), sponsor)
-    apply(blue, block("gpu-shoot"))
-    elsewhere = refusal(apply(green, block("gpu-shoot").replace("garden-blue", "garden-green"), check=False))
+    def run(self, who: Path, name: str) -> None:
+        self.cluster.shell(recipe(name), KUBECONFIG=str(who))
+
+    def of_blue(self, kind: str) -> dict[str, Object]:
+        items = self.cluster.get(kind, "-n", own("garden-blue"))["items"]
+        return {obj["metadata"]["name"]: obj for obj in items}
+
+    def days_of_first_cluster(self) -> int:
+        metadata = self.of_blue("shoots")["first"]["metadata"]
+        return (parse_rfc3339(metadata["annotations"][EXPIRATION]) - parse_rfc3339(metadata["creationTimestamp"])).days
+
+
+def add_projects(trial: Trial, folder: Path) -> None:
+    cluster = trial.cluster
+    shutil.copytree(ROOT / "hack/examples/projects", folder / "hack/examples/projects")
+    (folder / "projects.yaml").write_text(recipe("projects") + own("account: {namespace: garden-trial}"))
+    for who, name in ((cluster.admin, "add-namespaces"), (trial.sponsor, "add-bindings")):
+        cluster.shell(f"set -o pipefail; cd {folder}; {recipe(name)}", KUBECONFIG=str(who))
+
+    red = person(cluster, "guide-red", "red")
+    wait_allowed(cluster, red, "create", "shoots", "-n", own("garden-red"))
+    shoot = recipe("gpu-shoot").replace("garden-blue", "garden-red")
+    assert mentions(refusal(trial.apply(red, shoot, check=False)), "exceeded quota", "trial-project")
+    assert mentions(refusal(trial.apply(red, shoot.replace("garden-red", "garden-yellow"), check=False)), "Forbidden")
+
+
+def give_an_exception(trial: Trial) -> None:
+    before = refusal(trial.apply(trial.blue, recipe("gpu-shoot"), check=False))
+    trial.apply(trial.blue, recipe("gpu-request"))
+    follow(trial.cluster, recipe("approval"), trial.sponsor)
+    trial.apply(trial.blue, recipe("gpu-shoot"))
+    in_green = recipe("gpu-shoot").replace("garden-blue", "garden-green")
+    elsewhere = refusal(trial.apply(trial.green, in_green, check=False))
 
     for error in (before, elsewhere):
-        assert example(PAGE, "gpu-refusal").strip("… \n") in error
+        assert example(TRIALS, "gpu-refusal").strip("… \n") in error
         assert not mentions(error, "trial-total")
-    assert cluster.get("squota/trial-total", "-n", own("garden-trial"))["status"]["used"]["gpu"] == "1"
+    assert trial.cluster.get("squota/trial-total", "-n", own("garden-trial"))["status"]["used"]["gpu"] == "1"
+
+
+def keep_a_cluster_longer(trial: Trial) -> None:
+    trial.run(trial.blue, "more-days")
+    assert trial.of_blue("quotarequests")["longer"]["status"]["phase"] == "Pending"
+    trial.run(trial.sponsor, "extend")
+    assert trial.days_of_first_cluster() == 24
+    trial.run(trial.sponsor, "annotate")
+    assert trial.days_of_first_cluster() == 30
+
+
+@pytest.mark.skipif(shutil.which("helm") is None, reason="there is no helm")
+@pytest.mark.usefixtures("_cleaned_up")
+def test_a_sponsor_runs_a_trial_program(cluster: RealCluster, tmp_path: Path) -> None:
+    trial = Trial(cluster)
     secret = ("get", "secret/trial-account", "-n", own("garden-trial"))
-    assert mentions(refusal(cluster.kubectl(*secret, config=blue, check=False)), "Forbidden")
+    assert mentions(refusal(cluster.kubectl(*secret, config=trial.blue, check=False)), "Forbidden")
+
+    add_projects(trial, tmp_path)
+    for name in ("ranking", "expiring"):
+        follow(cluster, recipe(name), trial.sponsor)
+    give_an_exception(trial)
+    keep_a_cluster_longer(trial)
+    trial.apply(trial.sponsor, recipe("large-share"))
+    for name in ("shorter-lifetime", "retire", "bill", "move"):
+        follow(cluster, recipe(name), trial.sponsor)
+    cluster.wait(lambda: trial.days_of_first_cluster() == 60)
+
+    trial.run(trial.sponsor, "end-access")
+    trial.run(trial.sponsor, "delete-clusters")
+    assert trial.of_blue("quotarequests")["one-gpu"]["status"]["phase"] == "Denied"
+    cluster.wait(lambda: not trial.of_blue("crosssecretbindings"))

@@ -101,7 +101,9 @@ def test_with_all_examples_applied_no_project_can_exceed_the_total(own_server: S
 
 
 def test_every_binding_in_the_examples_names_a_total() -> None:
-    objects = [obj for path in (ROOT / "hack/examples").rglob("*.yaml") for obj in yaml.safe_load_all(path.read_text())]
+    # The chart of projects is only a template, whose output the guide's test applies.
+    paths = [path for path in (ROOT / "hack/examples").rglob("*.yaml") if "projects" not in path.parts[-3:]]
+    objects = [obj for path in paths for obj in yaml.safe_load_all(path.read_text())]
     totals = [obj["metadata"] for obj in objects if obj["kind"] == "Quota" and obj["spec"]["scope"] == "secret"]
     bindings = [obj for obj in objects if obj["kind"].endswith("SecretBinding")]
 

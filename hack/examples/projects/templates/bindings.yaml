@@ -1,0 +1,17 @@
+{{- $account := .Values.account }}
+{{- range .Values.projects }}
+---
+apiVersion: garden.sapcloud.io/v1beta1
+kind: CrossSecretBinding
+metadata:
+  name: trial
+  namespace: {{ required "each project needs a namespace" .namespace | quote }}
+secretRef:
+  namespace: {{ $account.namespace | quote }}
+  name: {{ $account.secret | quote }}
+quotas:
+- namespace: {{ $account.namespace | quote }}
+  name: {{ $account.total | quote }}
+- namespace: {{ $account.namespace | quote }}
+  name: {{ .share | default $account.share | quote }}
+{{- end }}

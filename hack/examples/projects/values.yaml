@@ -1,0 +1,9 @@
+# The sponsor's namespace, and the Secret and the two quotas in it.
+account:
+  namespace: garden-trial
+  secret: trial-account
+  total: trial-total
+  share: trial-project
+
+# Each project has a `namespace`, and the `group` of its members. It can also have a `share` other than the account's.
+projects: []
