@@ -67,6 +67,13 @@ class Tenant:
         running = {claim["spec"]["objectRef"]["name"]: claim["status"].get("running") for claim in self.team.claims()}
         return {name: Decimal(amounts.get("cost", "0")) for name, amounts in running.items() if amounts}
 
+    def ownership(self) -> dict[str, tuple[str, str]]:
+        """Returns the uid of each claim and of its controller. Kubernetes replaces a lost claim under the same name."""
+        return {
+            claim["metadata"]["name"]: (claim["metadata"]["uid"], text_at(controller_of(claim), "uid"))
+            for claim in self.get("pvc")["items"]
+        }
+
     def start_pod(self, name: str, volume: str = "data", storage_class: str = "dear") -> Object:
         """Creates a pod with a dear volume, and returns the owner reference of its ephemeral claim, `NAME-VOLUME`."""
         spec = SIZE | {"storageClassName": storage_class, "volumeName": self.offer_volume(name, "dear")}
@@ -147,7 +154,8 @@ def orphan_claims(tenant: Tenant, second_owners: list[Object]) -> None:
     path = f"/api/v1/namespaces/{tenant.namespace}/pods/evicted/eviction"
     tenant.run("create", "--raw", path, "-f-", body=eviction | {"apiVersion": "policy/v1"})
     tenant.run("patch", "pod/finalizer", '--patch={"metadata": {"finalizers": ["orphan"]}}')
-    tenant.run("delete", "pod/finalizer", "--wait=false")
+    # An ordinary `kubectl delete` names a propagation policy, which overrides the finalizer.
+    tenant.run("delete", "--raw", f"/api/v1/namespaces/{tenant.namespace}/pods/finalizer")
     assert not tenant.set_owners("shared-data", *second_owners)
     tenant.run("delete", "pod/shared", "--cascade=foreground", "--wait=false")
 
@@ -159,6 +167,7 @@ def test_an_ephemeral_claim_stays_with_its_pod_until_that_has_stopped(tenant: Te
     other = {"apiVersion": "v1", "kind": "ServiceAccount", "name": "default"}
     other["uid"] = tenant.get("serviceaccount/default")["metadata"]["uid"]
     cluster.wait(lambda: len(tenant.costs()) == len(owners))
+    before = tenant.ownership()
 
     # Kubernetes only compares the uid, so a disguise alone changes nothing.
     disguise = {"apiVersion": "example.com/v1", "kind": "A", "name": "a"}
@@ -176,9 +185,8 @@ def test_an_ephemeral_claim_stays_with_its_pod_until_that_has_stopped(tenant: Te
     tenant.run("delete", "pvc", "--all", "--wait=false")
     cluster.kubectl("wait", "-n", tenant.namespace, "pvc/unused", "--for=delete", "--timeout=100s")
 
-    claims = tenant.get("pvc")["items"]
-    owned = {claim["metadata"]["name"]: text_at(controller_of(claim), "uid") for claim in claims}
-    assert owned == {name: owner["uid"] for name, owner in owners.items()}
+    after = tenant.ownership()
+    assert [name for name in owners if after.get(name) != before[name]] == []
     assert tenant.costs() == dict.fromkeys(owners, 5)
     assert all(REFUSED in error for error in errors)
 
