@@ -1,18 +1,14 @@
 """Keeps a grant of budget from changing its meaning together with the quota's period."""
 
-from typing import Final
-
 from admission.attributes import Attributes, UpdateAttributes
 from admission.plugins.lookups import GrantedRequests
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.budget import budget_metrics
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.meta import field_errors
-from apis.meta.abridging import some_of
 from apis.meta.resource import Resource
 from apis.meta.unstructured import text_at
-
-_MAX_NAMED: Final = 10
 
 
 class BudgetPeriod:
@@ -33,14 +29,14 @@ class BudgetPeriod:
         if after in ("", before):
             return
         granted = await self._requests.granted_requests(QuotaRef(attributes.namespace, attributes.name))
-        names = sorted(
+        names = [
             f"{request['metadata']['namespace']}/{request['metadata']['name']}"
             for request in granted
             if budget_metrics(request, "status", "granted")
-        )
+        ]
         if not names:
             return
-        listed = some_of(names, _MAX_NAMED)
+        listed = some_names(names)
         if not before:
             attributes.warnings.append(f"spec.budget: these earlier grants also raise this budget: {listed}")
             return

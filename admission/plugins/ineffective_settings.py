@@ -13,7 +13,7 @@ from apis.garden.v1beta1.common.amounts import is_size
 from apis.garden.v1beta1.common.metric_names import canonical_name, is_fixed_name, is_integer_metric
 from apis.garden.v1beta1.gardener.cloudprofile import CLOUD_PROFILE, storage_class_of
 from apis.garden.v1beta1.gardener.shoot import SHOOT
-from apis.garden.v1beta1.gardener.shootlimitrange import SHOOT_LIMIT_RANGE
+from apis.garden.v1beta1.gardener.shootlimitrange import BOUNDS, SHOOT_LIMIT_RANGE
 from apis.garden.v1beta1.gardener.workers import providers_in
 from apis.garden.v1beta1.metering.meter import METER
 from apis.garden.v1beta1.metering.meter_prices import is_per_size
@@ -69,7 +69,7 @@ class IneffectiveSettings:
 
 def _range_faults(limit_range: Object) -> Iterator[Fault]:
     for index, limit in enumerate(list_at(limit_range, "spec", "limits")):
-        for setting in ("min", "max", "maxLimitRequestRatio"):
+        for setting in BOUNDS:
             for metric, amount in dict_at(limit, setting).items():
                 if why := _why_unlimited(limit["type"], setting, metric):
                     error = field_errors.forbidden(f"spec.limits[{index}].{setting}[{metric}]", why)

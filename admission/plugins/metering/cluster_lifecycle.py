@@ -3,9 +3,9 @@
 from admission.attributes import Attributes, CreateAttributes
 from admission.cluster_lookups import Rights
 from admission.plugins.lookups import MeteredClusters
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.metering.allowed_namespaces import dropped_restriction
 from apis.garden.v1beta1.metering.meteredcluster import METERED_CLUSTER, entries_of
-from apis.meta.abridging import some_of
 from apis.meta.field_errors import go_quote
 from apis.meta.resource import Resource
 from apis.meta.unstructured import list_at, text_at
@@ -52,7 +52,7 @@ class ClusterLifecycle:
         }
         if priced:
             attributes.warnings.append(
-                f"these prices name the cluster {attributes.name}: {some_of(sorted(priced), 5)}. "
+                f"these prices name the cluster {attributes.name}: {some_names(priced, 5)}. "
                 "If the cluster comes back under another name, change them, or it pays the general prices"
             )
 

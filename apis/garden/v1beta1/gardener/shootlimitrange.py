@@ -31,6 +31,9 @@ LIMITED = ("cpu", "gpu", "loadbalancer", "machines", "memory", "storage.<class>"
 
 AMOUNTS = ("min", "max", "default", "defaultRequest", "maxLimitRequestRatio")
 
+BOUNDS = ("min", "max", "maxLimitRequestRatio")
+"""The amounts that can refuse a Shoot, unlike the defaults."""
+
 _DEFAULTED: Mapping[str, tuple[str, ...]] = {"Worker": ("machines",), "Machine": ("storage.<class>",)}
 """Maps each limit type to the metrics that can have a default. A default needs a worker group field to fill
 in, so only these qualify.
@@ -161,7 +164,7 @@ def _removed_bounds(limits: Sequence[Object], stored: Mapping[str, Object]) -> I
     """Yields a warning for each minimum, maximum and ratio that an update removes. `stored` has the limits by type."""
     by_type = {limit["type"]: limit for limit in limits}
     for limited, before in stored.items():
-        for name in ("min", "max", "maxLimitRequestRatio"):
+        for name in BOUNDS:
             for metric in sorted(dict_at(before, name).keys() - dict_at(by_type.get(limited), name).keys()):
                 yield f"spec.limits: the {name} of {metric} per {limited} was removed, so it stops applying"
 
