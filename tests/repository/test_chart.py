@@ -263,7 +263,9 @@ def test_a_tool_that_ignores_hooks_notices_a_change_to_the_meters(change: Object
 
     after = by_name(helm({"meter": change}, "--no-hooks").stdout)
 
-    changed = [key for key in before if before[key] != after[key] and key[0] != "ValidatingAdmissionPolicyBinding"]
+    changed = [key for key in before if before[key] != after[key]]
+    if "action" in change:  # The deletion policy follows it.
+        changed = [key for key in changed if key[0] != "ValidatingAdmissionPolicyBinding"]
     assert changed == [("ServiceAccount", "quotaapi-install-meters")]
 
 

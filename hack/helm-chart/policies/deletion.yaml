@@ -31,6 +31,7 @@ spec:
   # What could keep a container running for more than a few seconds after its pod is gone, or an empty string.
   # The kubelet first finishes whatever it is doing for the pod: pulling an image from the tenant's own registry, running
   # a hook, or waiting for a grace period that has already begun. tests/node/test_forced_deletion.py measures this.
+  # quotaapi/cli/doctor/graceless.py repeats the rules for new pods, so change both together.
   - name: obstacle
     expression: >-
       size(variables.spec.containers) + size(variables.spec.?ephemeralContainers.orValue([])) > 1 ||

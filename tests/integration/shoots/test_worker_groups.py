@@ -53,8 +53,9 @@ async def test_the_default_size_is_that_of_the_machine_types_class(api):
 
 
 @pytest.mark.parametrize("limit_type", ["Machine", "Worker", "Shoot"])
-async def test_a_forbidden_group_cannot_raise_its_minimum(api, limit_type):
-    shoot = a_shoot(workers=[a_worker(machine="gpu", minimum=1, maximum=50)])
+@pytest.mark.parametrize("minimum", [0, 1])
+async def test_a_forbidden_group_cannot_raise_its_minimum(api, limit_type, minimum):
+    shoot = a_shoot(workers=[a_worker(machine="gpu", minimum=minimum, maximum=50)])
     await prepare(api, {"gpu": "50"}, shoot, a_range({"type": limit_type, "max": {"gpu": "0"}}))
 
     raised = await patch_aws(api, workers=[{"name": "worker", "autoScalerMin": 50}])

@@ -115,6 +115,8 @@ async def test_a_null_in_an_applied_manifest_is_refused_unless_that_is_stored_al
     rig.change_on_other_replica("a", lambda stored: stored.update(applied(stored, manifest)))
     await rig.patch("a", merging({"spec": {"defaultMachineType": "small"}}))
 
+    assert rig.stored("a")["spec"]["defaultMachineType"] == "small"
+
 
 @pytest.mark.parametrize(
     ("resource", "obj", "spec", "field"),

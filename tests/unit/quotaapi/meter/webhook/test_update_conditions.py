@@ -31,8 +31,9 @@ def test_an_update_skips_the_meter_only_if_the_price_stays(update: Update) -> No
     assert compile_expression(condition, scope)(Frame({}, 100_000)) is update.reaches_meter
     if not update.reaches_meter:
         price = Pricer(a_meter(update.resource, **update.meter_spec)).price
-        # Binding a claim makes its price depend on the volume, which normally has the same class.
-        after, before = (replace(price(obj, 0, lambda _key: None), read=frozenset()) for obj in (new, update.old))
+        after, before = (price(obj, 0, lambda _key: None) for obj in (new, update.old))
+        if update is UPDATES["binding"]:  # The price now depends on the volume, which normally has the same class.
+            after = replace(after, read=before.read)
         assert after == before
 
 
