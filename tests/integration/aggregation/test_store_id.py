@@ -7,12 +7,15 @@ from pathlib import Path
 
 import pytest
 
+from apis.meta.encoding import codec
 from quotaapi.__main__ import main
+from quotaapi.apiserver.certificates.data_dir import RegistrationFiles
+from quotaapi.cli.register.account_access import account_kubeconfig
 from storage.etcd import wire
 from storage.etcd.client import Client
 from tests.helpers.etcd.inspection import run_verify, running_etcd
 from tests.helpers.etcd.process import EtcdProcess
-from tests.helpers.fakes.host_cluster import Cluster
+from tests.helpers.fakes.host_cluster import TOKEN, Cluster
 from tests.helpers.objects.builders import a_profile
 from tests.helpers.server.aggregated import Authorities, BehindCluster
 from tests.helpers.waiting import until
@@ -168,3 +171,29 @@ async def test_a_new_server_uses_no_store_until_it_has_read_the_config_map(
     the_cluster.refuses.clear()
     await server.wait_readiness(200)
     assert await listed(server) == before
+
+
+async def test_a_registration_that_names_no_namespace_does_not_serve_an_empty_etcd(
+    etcd: EtcdProcess, the_cluster: Cluster, authorities: Authorities, tmp_path: Path
+) -> None:
+    the_cluster.refuses.clear()
+    the_cluster.tokens["secret"] = {"username": "alice"}
+    config_map = {"metadata": {"name": "quotaapi-store"}, "data": {"id": "4711"}}
+    the_cluster.applied["/api/v1/namespaces/quotaapi/configmaps/quotaapi-store"] = config_map
+    data = tmp_path / "data"
+    data.mkdir()
+    registered = RegistrationFiles.of(data).kubeconfig
+    cluster = {"server": the_cluster.url, "certificate-authority": str(authorities.kube.path)}
+    registered.write_bytes(codec.encode_yaml(account_kubeconfig(cluster, "quotaapi", TOKEN)))
+    server = BehindCluster(data, authorities=authorities, kubeconfig=registered, etcd_servers=etcd.endpoint)
+    server.arguments.remove("--kubeconfig")  # The server finds the file in its data directory.
+    server.arguments.remove(str(registered))
+
+    server.launch()
+    try:
+        await until(lambda: server.logged("expected the store") or server.is_ready(), in_thread=True)
+
+        assert await listed(server) == 503
+        await assert_serves_nothing(server)
+    finally:
+        server.stop()
