@@ -198,7 +198,8 @@ def limit_refusal(before: Groups, wanted: Groups, ranges: Sequence[Range]) -> Re
         old = before.get(name)
         if old is None and any(before[gone] | {"name": name} == group for gone in before.keys() - wanted.keys()):
             continue  # The group was only renamed.
-        if any(group[MAX] > most for most in machines(ranges, "max")) and (not old or group[MAX] > old[MAX]):
+        raised = [group[field] for field in (MIN, MAX) if not old or group[field] > old[field]]
+        if any(number > most for number in raised for most in machines(ranges, "max")):
             return Refusal(403, set())
         if any(group[MIN] < least for least in machines(ranges, "min")) and (not old or group[MIN] < old[MIN]):
             return Refusal(403, set())
