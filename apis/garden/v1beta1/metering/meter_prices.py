@@ -144,6 +144,7 @@ class _Entry(NamedTuple):
     labels: Mapping[str, str]
     rate: Fraction
     text: str
+    has_unit: bool
 
 
 def steep_increases(new: Object, old: Object) -> Iterator[SteepIncrease]:
@@ -169,7 +170,7 @@ def _entries_by_metric(meter: Object) -> dict[str, list[_Entry]]:
     found: dict[str, list[_Entry]] = {}
     for position, price in enumerate(list_at(meter, "spec", "prices")):
         if metric := canonical_metric(text_at(price, "metric")):
-            entry = _Entry(position, _conditions(price), rate_of_price(price), _price_text(price))
+            entry = _Entry(position, _conditions(price), rate_of_price(price), _price_text(price), "per" in price)
             found.setdefault(metric, []).append(entry)
     return found
 
@@ -204,10 +205,18 @@ def price_warnings(spec: Object) -> Iterator[str]:
 
 
 def removed_prices(new: Object, old: Object | None) -> Iterator[str]:
-    """Yields a warning for each metric that had a price before an update, and has none after it."""
-    if old is not None:
-        for metric in sorted(_entries_by_metric(old).keys() - _entries_by_metric(new).keys()):
-            yield f"spec.prices: the price of {metric} was removed, so it is now free"
+    """Yields a warning for each metric that loses its price in an update, and each price that falls by losing `per`."""
+    if old is None:
+        return
+    before, after = _entries_by_metric(old), _entries_by_metric(new)
+    for metric in sorted(before.keys() - after.keys()):
+        yield f"spec.prices: the price of {metric} was removed, so it is now free"
+    for metric, entries in after.items():
+        for entry in entries:
+            stored = _first_match(before.get(metric, []), entry.labels)
+            if stored and stored.has_unit and not entry.has_unit and entry.rate < stored.rate:
+                path = f"spec.prices[{entry.position}].per"
+                yield f"{path}: was removed, so the price of {metric} falls from {stored.text} to {entry.text}"
 
 
 def shadowed_prices(spec: Object) -> Iterator[str]:

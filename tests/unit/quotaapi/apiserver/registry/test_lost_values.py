@@ -173,3 +173,58 @@ async def test_a_warning_names_the_weights_that_a_meter_loses() -> None:
     [warning] = (await rig.patch("pods", merging({"spec": {"gpuWeights": None}}))).warnings
 
     assert mentions(warning, "spec.gpuWeights", "nvidia.com/gpu.shared", "removed")
+
+
+async def test_removing_the_lifetime_gets_a_warning_even_without_shoots() -> None:
+    rig = await with_quota(clusterLifetimeDays=7)
+
+    [warning] = (await rig.patch("a", merging({"spec": {"clusterLifetimeDays": None}}))).warnings
+
+    assert mentions(warning, "spec.clusterLifetimeDays", "removed")
+
+
+@pytest.mark.parametrize("action", ["Evict", "Expire"])
+async def test_a_budget_that_falls_back_to_deny_gets_a_warning(action) -> None:
+    budget = {"metrics": {"cpu": "100"}, "whenSpent": action}
+    rig = await with_quota(namespaceSelector={"matchLabels": {"team": "a"}}, metrics={"cpu": "4"}, budget=budget)
+
+    written = await rig.patch("a", merging({"spec": {"budget": {"whenSpent": None, "gracePeriod": None}}}))
+
+    [warning] = written.warnings
+    assert mentions(warning, "spec.budget.whenSpent", action, "Deny")
+    assert not (await rig.patch("a", merging({"spec": {"contact": "ada"}}))).warnings
+
+
+async def test_a_selectors_label_that_becomes_an_empty_string_gets_a_warning() -> None:
+    rig = await with_quota(namespaceSelector={"matchLabels": {"team": "a", "paid": ""}})
+
+    written = await rig.patch("a", merging({"spec": {"namespaceSelector": {"matchLabels": {"team": ""}}}}))
+
+    [warning] = written.warnings
+    assert mentions(warning, "spec.namespaceSelector.matchLabels[team]", "empty")
+
+
+@pytest.mark.parametrize(("name", "item"), [("machineTypes", GPU), ("volumeTypes", DISK)])
+async def test_a_retired_type_that_loses_its_flag_gets_a_warning(name, item) -> None:
+    rig = await with_profile()
+
+    async def warnings(**flag) -> list[str]:
+        return list((await rig.patch("a", merging(types(**{name: [item | flag]})))).warnings)
+
+    assert await warnings(usable=False) == []
+    [warning] = await warnings()
+    assert mentions(warning, f"spec.aws.constraints.{name}[0].usable", item["name"], "removed")
+    assert await warnings(usable=False) == await warnings(usable=True) == await warnings() == []
+
+
+async def test_a_price_that_loses_its_unit_gets_a_warning() -> None:
+    rig = Rig(METER)
+    price = {"metric": "requests.cpu", "perHour": "1"}
+    await rig.create(a_meter(action="Warn", prices=[price | {"per": "100m"}]))
+
+    async def warnings(**fields) -> list[str]:
+        return list((await rig.patch("pods", merging({"spec": {"prices": [price | fields]}}))).warnings)
+
+    [warning] = await warnings()
+    assert mentions(warning, "spec.prices[0].per", "removed", "1/100m")
+    assert await warnings(per="1") == await warnings() == await warnings(perHour="0.5") == []
