@@ -112,7 +112,7 @@ async def showing_ui(listener: socket.socket, admin: AdminAccess, notice: str, e
     Yields instructions for the user, which end with the `example` command.
     """
     client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
-    login = LocalLogin(client, f"http://{HOST}:{listener.getsockname()[1]}", client.namespace)
+    login = LocalLogin(client, listener.getsockname()[1], client.namespace)
     async with serving_ui(login, listener, notice=notice):
         yield (
             f"Open the web UI:\n  {login.address}\n\nOr use kubectl in another shell:\n  export "
