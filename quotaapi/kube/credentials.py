@@ -125,7 +125,7 @@ def _environment(plugin: Object, cluster: Object, *, interactive: bool) -> dict[
     if plugin.get("provideClusterInfo"):
         spec["cluster"] = _cluster_info(cluster)
     info = {"apiVersion": plugin["apiVersion"], "kind": "ExecCredential", "spec": spec}
-    own = {variable["name"]: variable["value"] for variable in plugin.get("env") or ()}
+    own = {variable["name"]: variable.get("value") or "" for variable in plugin.get("env") or ()}
     return {**os.environ, **own, "KUBERNETES_EXEC_INFO": codec.encode(info).decode()}
 
 

@@ -39,6 +39,10 @@ AS_NOBODY = {"token": "t", "as": "nobody", "as-uid": "7", "as-groups": ["x", "y"
         ({"token": "t"}, "--context b", "authorization: Bearer of-b"),
         ({"token": "t"}, "--user b --insecure-skip-tls-verify=true", "authorization: Bearer of-b"),
         (exec_user("arg"), "", f"authorization: Bearer arg-word-{NAME}"),
+        *(
+            ({"exec": exec_user("arg")["exec"] | {"env": [empty]}}, "", f"authorization: Bearer arg--{NAME}")
+            for empty in ({"name": "WORD"}, {"name": "WORD", "value": None})
+        ),
         (exec_user("arg"), "--token given", "authorization: Bearer given"),
     ],
 )
