@@ -63,12 +63,13 @@ class AdminAccess:
         wanted = {
             "apiVersion": "v1",
             "kind": "Config",
-            "contexts": [{"name": _NAME, "context": {"cluster": _NAME, "user": "admin"}}],
-            "current-context": _NAME,
             **stored,
             "clusters": _with_entry(list_at(stored, "clusters"), _NAME, "cluster", cluster),
             "users": _with_entry(list_at(stored, "users"), "admin", "user", user),
         }
+        if not list_at(stored, "contexts"):
+            wanted["contexts"] = [{"name": _NAME, "context": {"cluster": _NAME, "user": "admin"}}]
+            wanted["current-context"] = _NAME
         if wanted != stored:
             write_private(self.kubeconfig, codec.encode_yaml(wanted))
 

@@ -297,3 +297,16 @@ def test_the_kubeconfig_gets_its_ca_back_without_a_setting_that_excludes_it(tmp_
     access.write_kubeconfig()
 
     assert codec.decode_yaml(access.kubeconfig.read_bytes()).value == ours
+
+
+@pytest.mark.parametrize("contexts", [None, []])
+def test_a_kubeconfig_without_any_context_gets_its_context_back(tmp_path, contexts) -> None:
+    ensure(tmp_path)
+    access = AdminAccess.of(Config(data_dir=tmp_path), 1)
+    access.write_kubeconfig()
+    ours = codec.decode_yaml(access.kubeconfig.read_bytes()).value
+    access.kubeconfig.write_bytes(codec.encode_yaml(ours | {"contexts": contexts, "current-context": "deleted"}))
+
+    access.write_kubeconfig()
+
+    assert codec.decode_yaml(access.kubeconfig.read_bytes()).value == ours
