@@ -210,7 +210,7 @@ def removed_prices(new: Object, old: Object | None) -> Iterator[str]:
         return
     before, after = _entries_by_metric(old), _entries_by_metric(new)
     for metric in sorted(before.keys() - after.keys()):
-        yield f"spec.prices: the price of {metric} was removed, so it is now free"
+        yield f"the price of {metric} was removed, so it is now free"
     for metric, entries in after.items():
         for entry in entries:
             stored = _first_match(before.get(metric, []), entry.labels)

@@ -162,7 +162,7 @@ async def test_a_warning_names_the_prices_and_charges_that_a_meter_loses() -> No
     written = await rig.patch("pods", merging({"spec": {"prices": prices[1:], "charges": None}}))
 
     price, charges = written.warnings
-    assert mentions(price, "spec.prices", "requests.cpu", "removed")
+    assert mentions(price, "price", "requests.cpu", "removed")
     assert mentions(charges, "spec.charges", "removed")
 
 
