@@ -1,6 +1,6 @@
 """Identifies the bindings of a namespace. A name isn't enough, because there are three kinds of binding."""
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.values import ReadOnlyObject
@@ -22,6 +22,9 @@ class BindingRef(NamedTuple):
     def is_under(self, quota: RawAppliedQuota) -> bool:
         """Reports whether this binding lists a quota."""
         return any(map(self.matches, binding_refs(quota)))
+
+
+NO_BINDING: Final = BindingRef("", "")
 
 
 def binding_refs(quota: RawAppliedQuota) -> dict[BindingRef, bool]:

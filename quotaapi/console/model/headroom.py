@@ -20,7 +20,7 @@ from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
-from quotaapi.console.model.bindings import BindingRef, binding_refs
+from quotaapi.console.model.bindings import NO_BINDING, BindingRef, binding_refs
 from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits, is_requestable
 from quotaapi.console.text.names import quota_name_of
 
@@ -71,34 +71,23 @@ class Headroom:
         return sorted(set.intersection(*allowed)) if allowed else None
 
 
-def bindings_of(quota: RawAppliedQuota) -> set[str]:
-    """Returns the names of the bindings through which a quota applies to a namespace.
-
-    The set is empty if the quota selects the namespace by its labels instead.
-    """
-    return set(quota["status"].get("bindings") or ())
-
-
 def headroom_of(
-    applied: Sequence[RawAppliedQuota], binding: str = "", bindings: Iterable[Object] = (), *, kind: str = ""
+    applied: Sequence[RawAppliedQuota], binding: BindingRef = NO_BINDING, bindings: Iterable[Object] = ()
 ) -> Headroom:
-    """Returns a namespace's remaining quota for one binding.
-
-    `binding` is the binding's name, and `kind` its kind. Without a name, the result is for objects that use no binding.
+    """Returns a namespace's remaining quota for one binding, or for the objects that use none.
 
     `applied` and `bindings` are the namespace's AppliedQuotas and bindings. `bindings` may be omitted if the
     user can't read them.
     """
-    own = BindingRef(kind, binding)
-    quotas = [quota for quota in applied if own.is_under(quota) or not binding_refs(quota)]
+    quotas = [quota for quota in applied if binding.is_under(quota) or not binding_refs(quota)]
     existing = {quota_of(quota) for quota in applied}
     ending = (ref for quota in quotas for ref, is_ending in binding_refs(quota).items() if is_ending)
-    closed = any(map(own.matches, ending)) or any(
+    closed = any(map(binding.matches, ending)) or any(
         is_terminating(obj) or not existing.issuperset(quotas_of(obj))
         for obj in bindings
-        if own.matches(BindingRef.to(obj))
+        if binding.matches(BindingRef.to(obj))
     )
-    return Headroom([binding] if binding else [], quotas, _tightest_limits(quotas), closed)
+    return Headroom([binding.name] if binding.name else [], quotas, _tightest_limits(quotas), closed)
 
 
 def _tightest_limits(quotas: Sequence[RawAppliedQuota]) -> list[AppliedLimit]:
@@ -123,15 +112,15 @@ def headroom_by_binding(applied: Sequence[RawAppliedQuota], bindings: Sequence[O
     refs = stored | {ref for quota in applied for ref in binding_refs(quota) if not any(map(ref.matches, stored))}
     namesakes = Counter(ref.name for ref in refs)
     groups: defaultdict[object, list[Headroom]] = defaultdict(list)
-    for kind, name in sorted(refs, key=lambda ref: (ref.name, ref.kind)):
-        one = headroom_of(applied, name, bindings, kind=kind)
-        if namesakes[name] > 1:
-            one = replace(one, bindings=[f"{kind}/{name}"])
+    for binding in sorted(refs, key=lambda ref: (ref.name, ref.kind)):
+        one = headroom_of(applied, binding, bindings)
+        if namesakes[binding.name] > 1:
+            one = replace(one, bindings=[f"{binding.kind}/{binding.name}"])
         groups[one.closed, *map(quota_of, one.quotas)].append(one)
     found = [replace(group[0], bindings=[headroom.bindings[0] for headroom in group]) for group in groups.values()]
     if not applied or (len(found) == 1 and not found[0].closed):
         return found if applied else []
-    with_bindings = filter(bindings_of, applied)
+    with_bindings = filter(binding_refs, applied)
     bound = {limit.metric for limit in applied_limits(with_bindings)}
     found = [
         replace(headroom, limits=[limit for limit in headroom.limits if limit.metric in bound]) for headroom in found
@@ -144,8 +133,8 @@ def headroom_by_binding(applied: Sequence[RawAppliedQuota], bindings: Sequence[O
 
 def lifetimes_under(quota: RawAppliedQuota, applied: Sequence[RawAppliedQuota]) -> list[tuple[int, str]]:
     """Returns the different values of `Headroom.lifetime` among the clusters under a quota, shortest first."""
-    refs = binding_refs(quota) or {ref for other in applied for ref in binding_refs(other)} or [BindingRef("", "")]
-    found = (headroom_of(applied, name, kind=kind).lifetime for kind, name in refs)
+    refs = binding_refs(quota) or {ref for other in applied for ref in binding_refs(other)} or [NO_BINDING]
+    found = (headroom_of(applied, binding).lifetime for binding in refs)
     return sorted(set(filter(None, found)))
 
 

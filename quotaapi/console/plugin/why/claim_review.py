@@ -14,6 +14,7 @@ from apis.meta.types.quantity import NANOS, nanos_of
 from apis.meta.unstructured import dict_at, group_of, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import new_object
+from quotaapi.console.model.bindings import NO_BINDING, BindingRef
 from quotaapi.console.model.headroom import headroom_of
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.plugin.why.lookup import Lookup
@@ -103,6 +104,6 @@ async def quotas_of_claim(session: Session, claim: Object) -> list[RawAppliedQuo
     These are the quotas that select the claim's namespace. If the claim names a binding to a cloud account,
     the quotas listed in that binding are included too.
     """
-    kind, binding = binding_of(claim) or ("", "")
+    binding = BindingRef(*(binding_of(claim) or NO_BINDING))
     applied = cast("list[RawAppliedQuota]", await session.list("appliedquotas"))
-    return list(headroom_of(applied, binding, kind=kind).quotas)
+    return list(headroom_of(applied, binding).quotas)

@@ -81,7 +81,7 @@ async def detail(visit: Visit) -> Screen:
     columns = [
         column for column in charged_columns(rows, visit.currency, show_namespace=False) if column.key != "expires"
     ]
-    quotas = headroom_of(applied, cluster.binding, kind=cluster.binding_ref.kind).quotas
+    quotas = headroom_of(applied, cluster.binding_ref).quotas
     is_countable = object_reader.OTHER_CLAIMS.noun not in found.cut
     return Screen(
         "cluster",
@@ -202,7 +202,7 @@ async def _spent_quotas(visit: Visit, applied: Sequence[RawAppliedQuota]) -> lis
     names = {
         budget.quota_name
         for cluster in found.objects
-        for budget in headroom_of(applied, cluster.binding, kind=cluster.binding_ref.kind).spent
+        for budget in headroom_of(applied, cluster.binding_ref).spent
         if cluster.amounts.get(budget.metric)
     }
     return sorted(names)
