@@ -50,6 +50,7 @@ from quotaapi.console.text.display import (
     with_full_stop,
 )
 from quotaapi.console.text.names import full_name, quota_name_of
+from quotaapi.console.web.downloads import Download
 from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
 from quotaapi.console.web.models.breakdowns import workloads_link
@@ -59,7 +60,7 @@ from quotaapi.console.web.models.form_fields import selector_text
 from quotaapi.console.web.models.object_columns import enforcement
 from quotaapi.console.web.models.price_fields import labels_text
 from quotaapi.console.web.models.selections import MAX_NAMED
-from quotaapi.console.web.visit import Download, Screen, ViewFunction, Visit, read_form
+from quotaapi.console.web.visit import Screen, ViewFunction, Visit, read_form
 from quotaapi.kube.errors import KubeError
 
 T = TypeVar("T")
