@@ -92,7 +92,7 @@ def test_a_correct_file_fits(why: Why, obj: Object) -> None:
 def test_a_pod_whose_only_resources_are_misspelled_is_told_about_the_field(why: Why) -> None:
     code, output = why(a_core("Pod", "web", spec={"containers": [{"name": "main", "resource": NINE_CPUS}]}))
 
-    assert code != 0
+    assert code == 3  # The quota requires a request for CPUs.
     assert "spec.containers[0].resource" in output
 
 

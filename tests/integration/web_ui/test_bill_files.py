@@ -117,6 +117,7 @@ def test_a_credit_of_less_than_a_cent_is_reviewed_as_a_credit(site) -> None:
 def test_undo_shows_the_correction_and_is_only_offered_once(site) -> None:
     site.have(a_correction("credit", "other", "2090-10-06", {"cost": "-2.50"}))
     page = Reader(site.url, ADMIN, "/bill?namespace=other")
+    assert "Undo" in page.texts("a")
     page.press("Undo credit")
     form = page.text()
     page.fill({"Reason": "A mistake"})
