@@ -7,7 +7,7 @@ import pytest
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_binding, a_claim, a_quota, a_request, a_shoot
+from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot
 from tests.helpers.ui.form_setup import home, items, user_view
 from tests.helpers.ui.installation import ADMIN, Installation
 from tests.helpers.ui.notices import EFFECT, EMPTY, ERROR, SUCCESS, WARNING
@@ -214,6 +214,35 @@ def test_a_second_click_on_the_switch_reports_the_same_success(site, home) -> No
 
     page.shows(SUCCESS, "refuses")
     assert items(site, home, "quotas")[0]["spec"]["action"] == "Deny"
+
+
+def press_twice(page: Reader, button: str) -> None:
+    form = page.page, page.url
+    page.press(button)
+    page.page, page.url = form
+    page.press(button)
+
+
+def test_a_second_click_on_save_reports_the_same_success(site, home) -> None:
+    site.have(a_quota(name="share", namespace=home))
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/share/edit")
+    page.fill({"cpu": "30"})
+
+    press_twice(page, "Save")
+
+    page.shows(SUCCESS, "saved")
+
+
+def test_a_second_click_on_save_for_prices_reports_the_same_success(site) -> None:
+    selector = {"matchLabels": {"metered": "yes"}}
+    site.have(a_meter("services", prices=[{"metric": "services", "perHour": "1"}], namespaceSelector=selector))
+    page = Reader(site.url, ADMIN, "/meters/services/prices")
+    page.fill({"Price per hour 1": "2"})
+    page.press("Preview")
+
+    press_twice(page, "Save these prices" if page.select(WARNING) else "Save")
+
+    page.shows(SUCCESS, "saved")
 
 
 @pytest.fixture

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from typing import cast
 
 from aiohttp import web
@@ -11,6 +12,7 @@ from apis.garden.v1beta1.metering.meter_prices import MAX_PRICES, steep_increase
 from apis.garden.v1beta1.wire.meter import RawMeter
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
+from quotaapi.console.client.calls import ConsoleError
 from quotaapi.console.client.error_messages import label_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.confirming import Review
@@ -87,6 +89,8 @@ async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> Revi
     If the user must confirm the change first, nothing is saved, and its review is returned instead. One of the
     server's warnings says how the hourly cost would change.
     """
+    if _is_sent_again(visit, meter, rows):
+        raise _saved(visit)
     changed = "Someone has changed this Meter since you opened it. Cancel, and then try again."
     confirming.require_unchanged(visit, confirming.editable(meter), otherwise=changed)
     spec = {name: value for name, value in meter["spec"].items() if name != "prices"}
@@ -106,9 +110,21 @@ async def _save(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> Revi
     review = Review(spec, confirming.terms_of(meter), effects, differences=changes)
     if confirming.goes_ahead(visit, review):
         await write()
-        page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
-        raise web.HTTPSeeOther(f"{page}?done=priced")
+        raise _saved(visit)
     return review
+
+
+def _is_sent_again(visit: Visit, meter: RawMeter, rows: Sequence[PriceRow]) -> bool:
+    """Reports whether the prices have become what an outdated form asks for, as they have before a second click."""
+    if "preview" not in visit.form and not confirming.has_seen(visit.form, "version", confirming.editable(meter)):
+        with suppress(ConsoleError):
+            return prices_of(rows, meter) == meter["spec"].get("prices", [])
+    return False
+
+
+def _saved(visit: Visit) -> web.HTTPSeeOther:
+    page = "/quotas/new" if "budget" in visit.form else f"/meters/{visit.name}"
+    return web.HTTPSeeOther(f"{page}?done=priced")
 
 
 def _with_rows(warning: str) -> str:

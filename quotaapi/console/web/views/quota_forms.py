@@ -6,6 +6,7 @@ workloads, or if the server warns about it.
 
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import cast
@@ -20,7 +21,7 @@ from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object, ReadOnlyObject
-from quotaapi.console.client.calls import new_object, path_of
+from quotaapi.console.client.calls import ConsoleError, new_object, path_of
 from quotaapi.console.model.fullness import in_use, of_quota
 from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applied_limits
 from quotaapi.console.readers import quota_reader
@@ -125,6 +126,8 @@ async def edit(visit: Visit) -> Screen:
 
 async def _change(visit: Visit, quota: RawQuota) -> Review:
     """Saves the quota and redirects, or returns the review that must be confirmed first."""
+    if _is_sent_again(visit, quota):
+        raise _saved(visit)
     changed = "Someone has changed this quota since you opened it. Cancel, and then try again."
     confirming.require_unchanged(visit, confirming.editable(quota), otherwise=changed)
     spec = quota_spec(visit.form, quota["spec"])
@@ -142,8 +145,20 @@ async def _change(visit: Visit, quota: RawQuota) -> Review:
     )
     if confirming.goes_ahead(visit, review):
         await write()
-        raise web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=saved")
+        raise _saved(visit)
     return review
+
+
+def _is_sent_again(visit: Visit, quota: RawQuota) -> bool:
+    """Reports whether the quota has become what an outdated form asks for, as it has before a second click."""
+    if "preview" not in visit.form and not confirming.has_seen(visit.form, "version", confirming.editable(quota)):
+        with suppress(ConsoleError):
+            return quota_spec(visit.form, quota["spec"]) == dict(quota["spec"])
+    return False
+
+
+def _saved(visit: Visit) -> web.HTTPSeeOther:
+    return web.HTTPSeeOther(f"/quotas/{visit.namespace}/{visit.name}?done=saved")
 
 
 async def _in_namespaces(visit: Visit, quota: RawQuota) -> list[RawAppliedQuota] | None:
