@@ -9,7 +9,7 @@ from typing import Final
 
 from admission.enforcement.metering import Metering, MeterState, is_in_grace_period, quota_key
 from admission.enforcement.verdict import MAX_NAMED, Verdict
-from apis.garden.v1beta1.common.fields import METER_ONLY_WARNS, some_names
+from apis.garden.v1beta1.common.fields import METER_ONLY_OBSERVES, METER_ONLY_WARNS, some_names
 from apis.garden.v1beta1.metering.meter import DENY, FAILURE_POLICY_LABEL, IGNORE, OBSERVE
 from apis.garden.v1beta1.metering.meter_status import EMERGENCY_ANNOTATION, EMERGENCY_SWITCH, NO_HEARTBEAT
 from apis.garden.v1beta1.quotas.quota import selector_of
@@ -66,7 +66,7 @@ def _weak_actions(meter: MeterState, clusters: Set[str]) -> Iterator[Verdict]:
         patch = _deny_command("meter", meter.name)
         yield Verdict(
             "False",
-            "OnlyObserves" if meter.spec["action"] == OBSERVE else METER_ONLY_WARNS,
+            METER_ONLY_OBSERVES if meter.spec["action"] == OBSERVE else METER_ONLY_WARNS,
             f"{subject} only {does}: to enforce the quota, an administrator can run `{patch}`",
         )
     elif observing := meter.observing & clusters:
@@ -74,7 +74,7 @@ def _weak_actions(meter: MeterState, clusters: Set[str]) -> Iterator[Verdict]:
             f"{subject} is only observed in {named_clusters(observing)}: "
             "an administrator can run `quotaapi meter` there without --observe"
         )
-        yield Verdict("False", "OnlyObserves", message)
+        yield Verdict("False", METER_ONLY_OBSERVES, message)
     elif warning := meter.warning & clusters:
         patch = _deny_command("meteredcluster", " ".join(sorted(warning)[:MAX_NAMED]))
         message = (

@@ -6,7 +6,7 @@ from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS, GpuWeights
 from admission.meter_pricing.pod_resources import pod_resources, with_default_requests
 from admission.meter_pricing.price_list import MeterPrices
 from admission.quota.model.usage import Usage, encode
-from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, canonical_name
 from apis.garden.v1beta1.common.omitted_resources import OMITTED, Omitted, omitted_annotation
 from apis.garden.v1beta1.metering.meter import PODS, count_metric
 from apis.kubernetes.pods import CONTAINER_FIELDS, is_gated
@@ -37,6 +37,15 @@ def review_of(usage: Usage, omitted: Omitted) -> Object:
     if omitted:
         review["metadata"] = {"annotations": {OMITTED: omitted_annotation(omitted)}}
     return review
+
+
+def resource_quota_metric(name: str) -> str:
+    """Returns the metric that a name in a ResourceQuota stands for."""
+    if name in ("cpu", "memory", "ephemeral-storage"):
+        return f"requests.{name}"
+    if name in ("configmaps", "secrets", "replicationcontrollers", "resourcequotas"):
+        return f"count/{name}"
+    return canonical_name(name)
 
 
 def limit_range_items(limit_ranges: Iterable[Object], *types: str) -> Iterator[Object]:

@@ -34,6 +34,7 @@ class Answer:
     * `shortages` are the limits and budgets that refuse it, and `objections` are all other reasons.
     * `defaults` say which of its values came from a limit range. They explain a refusal, but are no reason for one.
     * `unchecked` are the reasons why it may not fit, even if nothing refuses it.
+    * `may_be_admitted` is true if none of the `shortages` is known to be enforced.
     """
 
     shortages: Sequence[Shortage] = ()
@@ -41,6 +42,7 @@ class Answer:
     defaults: Sequence[str] = ()
     unchecked: Sequence[str] = ()
     warnings: Sequence[str] = ()
+    may_be_admitted: bool = False
 
     @classmethod
     def of(cls, status: Object) -> "Answer":
@@ -55,14 +57,14 @@ class Answer:
 
     @property
     def is_refused(self) -> bool:
-        return bool(self.shortages or self.objections)
+        return bool(self.objections or (self.shortages and not self.may_be_admitted))
 
     @property
     def headline(self) -> str:
         """The verdict as a sentence, without a full stop."""
         if self.is_refused:
             return "It does not fit"
-        if self.unchecked:
+        if self.unchecked or self.shortages:
             return "It may not fit"
         if any(EXCEEDED_QUOTA in warning for warning in self.warnings):
             return "It exceeds a quota, but would be admitted"

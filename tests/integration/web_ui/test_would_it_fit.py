@@ -6,6 +6,7 @@ from random import Random
 from uuid import uuid4
 
 import pytest
+from aiohttp import web
 
 from apis.garden.v1beta1.common.omitted_resources import OMITTED
 from apis.meta.types.quantity import nanos_of
@@ -325,6 +326,93 @@ def test_the_missing_memory_is_requested_in_a_readable_unit(team: Team) -> None:
 
     page.shows("#verdict li", "64Gi")
     assert page.control("More memory").get("value") == "64583Mi"
+
+
+@pytest.fixture(params=["Warn", "Observe"])
+def lenient_meter(site: Installation, request: pytest.FixtureRequest) -> Iterator[None]:
+    site.api("PATCH", "meters/pods", {"spec": {"action": request.param}}).raise_for_status()
+    yield
+    site.api("PATCH", "meters/pods", {"spec": {"action": "Deny"}}).raise_for_status()
+
+
+@pytest.mark.usefixtures("lenient_meter")
+@pytest.mark.parametrize("user", ["", ADMIN])
+def test_pods_are_admitted_under_a_meter_that_does_not_refuse(team: Team, user: str) -> None:
+    team.limit({CPU: "10"})
+
+    page = team.check({CPU: "12"}, user=user)
+
+    assert verdict(page) == "It exceeds a quota, but would be admitted"
+    page.shows("#verdict li", f"{team.home}/team", 12, 10)
+    assert "missing" not in page.text()
+    assert mentions(verdict(team.check({}, user=user)), "omits", "would be admitted")
+    assert verdict(team.check({CPU: "12", "limits.cpu": "1"}, user=user)) == "It does not fit"
+
+
+@pytest.mark.usefixtures("lenient_meter")
+def test_a_member_cannot_tell_which_meter_does_not_refuse(team: Team) -> None:
+    team.limit({CPU: "10", "cost": "100"})
+
+    page = team.check({CPU: "12"})
+
+    assert verdict(page) == "It may not fit"
+    assert offers_a_request(page)
+    assert team.check({CPU: "12"}, user=ADMIN).fits()
+
+
+def have_resource_quota(team: Team, monkeypatch: pytest.MonkeyPatch, used: Object, **spec: object) -> None:
+    quota = {"metadata": {"name": "legacy"}, "spec": spec, "status": {"used": used}}
+    others = team.site.cluster._core_list
+
+    async def core_list(request: web.BaseRequest, user: str) -> web.StreamResponse:
+        if request.path.endswith(f"/{team.name}/resourcequotas"):
+            return web.json_response({"metadata": {}, "items": [quota]})
+        return await others(request, user)
+
+    monkeypatch.setattr(team.site.cluster, "_core_list", core_list)
+
+
+@pytest.mark.parametrize(
+    ("spec", "cpus", "expected"),
+    [
+        ({"hard": {"cpu": "4"}}, "3", "It fits"),
+        ({"hard": {"cpu": "4"}}, "4", "It does not fit"),
+        ({"hard": {"cpu": "4"}}, "11", "It does not fit"),
+        ({"hard": {"cpu": "4"}, "scopes": ["Terminating"]}, "4", "It may not fit"),
+        ({"hard": {"limits.memory": "4Gi"}}, "1", "It does not fit"),
+        ({"hard": {"cpu": "0.5"}}, "0", "It fits"),
+    ],
+)
+def test_pods_must_also_fit_a_resource_quota(team: Team, monkeypatch, spec: Object, cpus: str, expected: str) -> None:
+    team.limit({CPU: "10"})
+    have_resource_quota(team, monkeypatch, {"cpu": "1", "limits.memory": "0"}, **spec)
+
+    page = team.check({CPU: cpus})
+
+    assert verdict(page) == expected
+    assert mentions(page.text("verdict"), "ResourceQuota", "legacy") == (expected != "It fits")
+    assert not offers_a_request(page)
+
+
+def test_storage_only_counts_against_a_binding_that_the_user_chooses(team: Team) -> None:
+    storage = "requests.storage"
+    team.limit({storage: "10Gi"})
+    team.bind("share", {storage: "1Gi", "cpu": "1"})
+
+    assert verdict(team.check({storage: "5Gi"})) == "It fits"
+    assert verdict(team.check({storage: "5Gi", "Binding": "CrossSecretBinding/share"})) == "It does not fit"
+    assert verdict(team.check({"cpu": "2"})) == "It does not fit"
+
+
+def test_the_request_that_is_offered_for_a_cluster_is_enough(team: Team) -> None:
+    team.bind("share", {"cpu": "3", "memory": "10G", "storage.standard": "10Gi", "shoots": "0"})
+    shoot = a_shoot(namespace=team.name, binding="share", workers=[a_worker(maximum=2, size="20Gi")])
+    assert not team.admits(shoot)
+
+    team.check({"Machine type": "aws/aws/small"}, "fit").press(SEND)
+    team.grant_all()
+
+    assert team.admits(shoot)
 
 
 def add_random_bindings(team: Team, random: Random) -> None:

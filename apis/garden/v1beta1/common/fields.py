@@ -175,6 +175,7 @@ CANNOT_EVICT = "CannotEvict"
 pods are still refused as usual.
 """
 
+METER_ONLY_OBSERVES = "OnlyObserves"
 METER_ONLY_WARNS = "OnlyWarns"
 QUOTA_ONLY_WARNS = "QuotaOnlyWarns"
 """The reason in the `Enforced` condition of a quota with `action: Warn`."""

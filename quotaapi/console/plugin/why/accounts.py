@@ -10,7 +10,7 @@ from typing import Final, cast
 from admission.meter_pricing.pod_resources import amounts
 from admission.quota.model.usage import QuotaLimit
 from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
-from apis.garden.v1beta1.common.metric_names import canonical_name, format_of
+from apis.garden.v1beta1.common.metric_names import format_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
@@ -23,6 +23,7 @@ from apis.meta.types.units import Nanos
 from apis.meta.unstructured import at, dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import path_of
+from quotaapi.console.model.estimates import resource_quota_metric
 from quotaapi.console.model.limits import applied_budgets, applied_limits, is_requestable, is_shared
 from quotaapi.console.plugin.why.lookup import NAMESPACE_TYPE, Lookup, ResourceType
 from quotaapi.console.plugin.why.manifest import is_contained, name_of
@@ -163,11 +164,12 @@ async def _resource_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> 
         used = amounts(usage.get(name_of(quota)))
         if hard.keys() - used.keys() and not await lookup.is_new(namespace):
             verdict.unchecked.append(f"ResourceQuota/{name_of(quota)} hasn't counted the existing objects yet.")
-        limits = [QuotaLimit(name, _metric(name), nanos, format_of(_metric(name))) for name, nanos in hard.items()]
+        metrics = {name: resource_quota_metric(name) for name in hard}
+        limits = [QuotaLimit(name, metric, hard[name], format_of(metric)) for name, metric in metrics.items()]
         account = Account(
             QuotaRef(namespace, name_of(quota)),
             limits,
-            {_metric(name): nanos for name, nanos in used.items()},
+            {resource_quota_metric(name): nanos for name, nanos in used.items()},
             [limit.metric for limit in limits],
             namespaces={namespace},
             is_resource_quota=True,
@@ -176,12 +178,3 @@ async def _resource_quotas(lookup: Lookup, namespace: str, verdict: Verdict) -> 
             account.condition = "the objects are in that ResourceQuota's scopes"
         accounts.append(account)
     return accounts
-
-
-def _metric(name: str) -> str:
-    """Returns the metric that a name in a ResourceQuota stands for."""
-    if name in ("cpu", "memory", "ephemeral-storage"):
-        return f"requests.{name}"
-    if name in ("configmaps", "secrets", "replicationcontrollers", "resourcequotas"):
-        return f"count/{name}"
-    return canonical_name(name)

@@ -34,6 +34,7 @@ class Need:
 
     of: AppliedLimit
     nanos: int
+    is_enforced: bool = True
 
     @property
     def missing(self) -> int:
@@ -43,7 +44,7 @@ class Need:
 
     @property
     def only_warns(self) -> bool:
-        return action_of(self.of.quota) is Action.WARN
+        return action_of(self.of.quota) is Action.WARN or not self.is_enforced
 
     def texts(self) -> dict[str, str]:
         """Returns the amounts `hard`, `left`, `needs` and `missing`, formatted for display."""

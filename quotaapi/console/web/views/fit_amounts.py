@@ -1,11 +1,13 @@
 """The page of "Would it fit?" for pods, and for other amounts such as licenses. A QuotaReview gives the answer."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
-from typing import cast
+from typing import Final, cast
 
+from admission.meter_pricing.charged_metrics import meter_for
 from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
-from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST
 from apis.garden.v1beta1.gardener.secretbindings import quotas_of
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, Shortage
@@ -21,11 +23,16 @@ from quotaapi.console.model.review import Answer
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.display import unenforced
 from quotaapi.console.web.models import fit_questions, fitting
+from quotaapi.console.web.models.fit_admission import under_meter, under_resource_quotas
 from quotaapi.console.web.models.fit_questions import Question
+from quotaapi.console.web.models.form_fields import Form
 from quotaapi.console.web.readers import verdicts
 from quotaapi.console.web.visit import Screen, Visit
-from quotaapi.kube.errors import Forbidden, Refused
+from quotaapi.kube.errors import Forbidden, KubeError, Refused
 from quotaapi.kube.listing import list_all
+
+_UNLESS_LOCAL: Final = "unless-local:"
+"""Marks a binding in the form that only applies if some amount isn't one of `_local_metrics`."""
 
 
 async def amounts(visit: Visit) -> Screen:
@@ -48,6 +55,7 @@ async def amounts(visit: Visit) -> Screen:
         pod_metrics=fit_questions.pod_fields(_restricted(selecting)),
         other_metrics=sorted(others),
         bindings=bindings if bound else {},
+        unless_local=_UNLESS_LOCAL if _local_metrics(applied) else "",
         has_bindings=bool(stored),
         **answer,
     )
@@ -62,34 +70,70 @@ def _listed_by(bindings: Iterable[Object], applied: Sequence[RawAppliedQuota]) -
     return [quota for quota in applied if quota_of(quota) in listed]
 
 
+def _local_metrics(applied: Sequence[RawAppliedQuota]) -> set[str]:
+    """Returns the metrics of objects other than pods, such as volumes, that are restricted without a binding."""
+    return {metric for metric in _restricted(headroom_of(applied).quotas) if meter_for(metric) not in ("", PODS)}
+
+
+def _binding(form: Form, applied: Sequence[RawAppliedQuota], bindings: Mapping[str, Object]) -> str:
+    """Returns the `Kind/name` of the binding to check, or "" for none. Raises ConsoleError if it is gone."""
+    binding = form.get("binding", "")
+    if binding.startswith(_UNLESS_LOCAL):
+        entered = fit_questions.about_amounts(form).usage.keys() - {COST, CLAIM_COUNT}
+        binding = "" if entered and entered <= _local_metrics(applied) else binding.removeprefix(_UNLESS_LOCAL)
+    if binding not in ("", *bindings):
+        raise ConsoleError.at("binding", "This binding has been changed or deleted. Choose one again")
+    return binding
+
+
 async def _answer(
     visit: Visit, applied: Sequence[RawAppliedQuota], bindings: Mapping[str, Object]
 ) -> dict[str, object]:
     """Checks the form that was posted, and returns the template variables that display the result."""
-    is_about_pods = "binding" not in visit.form
-    binding = visit.form.get("binding", "")
-    if binding not in ("", *bindings):
-        raise ConsoleError.at("binding", "This binding has been changed or deleted. Choose one again")
+    binding = _binding(visit.form, applied, bindings)
     quotas = [*headroom_of(applied).quotas, *_listed_by([bindings[binding]] if binding else (), applied)]
-    if is_about_pods:
-        question = fit_questions.about_pods(visit.form, await _limit_ranges(visit), await _meter_spec(visit))
+    if "binding" not in visit.form:
+        meter = PODS
+        meter_spec = await _meter_spec(visit, meter)
+        question = fit_questions.about_pods(visit.form, await _core_items(visit, "limitranges"), meter_spec)
         if COST in question.unknown and _spent_money(quotas):
             # Pods cost something, and a spent budget refuses any cost, so the amount doesn't matter.
             question = replace(question, usage=question.usage | {COST: Nanos(1)})
     else:
         question = fit_questions.about_amounts(visit.form)
+        meters = set(map(meter_for, question.usage.keys() - {COST, CLAIM_COUNT}))
+        meter = meters.pop() if len(meters) == 1 and not binding else ""
+        meter_spec = await _meter_spec(visit, meter) if meter else None
     status = await verdicts.review(visit, _review(question, binding))
-    answer = Answer.of(status)
-    inactive = unenforced(quotas) if is_about_pods else ()
-    answer = replace(
+    reviewed = _completed(Answer.of(status), question, quotas)
+    answer = under_meter(reviewed, quotas, meter, meter_spec) if meter else reviewed
+    if meter:
+        inactive = (f"the quota {name} {why}" for name, why in unenforced(quotas))
+        answer = replace(answer, warnings=[*answer.warnings, *inactive])
+    if not binding:
+        answer = await _with_resource_quotas(visit, answer, question)
+    needs = [need for need in fitting.needs_of_review(status, applied) if need.of.metric not in question.unknown]
+    if reviewed.shortages and not answer.shortages:
+        needs = [replace(need, is_enforced=False) for need in needs]
+    return await verdicts.verdict(visit, answer, needs, applied)
+
+
+def _completed(answer: Answer, question: Question, quotas: Sequence[RawAppliedQuota]) -> Answer:
+    """Adds what the server couldn't know about the question, and removes what it has concluded from a guess."""
+    return replace(
         answer,
         shortages=[shortage for shortage in answer.shortages if not _is_guessed(shortage, question)],
         objections=[*map(Fault, question.objections), *answer.objections],
         unchecked=list(_doubts(question, quotas)),
-        warnings=[*answer.warnings, *(f"the quota {name} {why}" for name, why in inactive)],
     )
-    needs = [need for need in fitting.needs_of_review(status, applied) if need.of.metric not in question.unknown]
-    return await verdicts.verdict(visit, answer, needs, applied)
+
+
+async def _with_resource_quotas(visit: Visit, answer: Answer, question: Question) -> Answer:
+    """Adds what the namespace's ResourceQuotas say. Few namespaces have any, so a failed read only adds a warning."""
+    with suppress(KubeError):
+        if (resource_quotas := await _core_items(visit, "resourcequotas")) is not None:
+            return under_resource_quotas(answer, question, resource_quotas)
+    return replace(answer, warnings=[*answer.warnings, "Kubernetes' own ResourceQuotas could not be read"])
 
 
 def _spent_money(quotas: Sequence[RawAppliedQuota]) -> list[AppliedBudget]:
@@ -129,20 +173,20 @@ def _doubts(question: Question, quotas: Sequence[RawAppliedQuota]) -> Iterator[s
             )
 
 
-async def _limit_ranges(visit: Visit) -> list[Object] | None:
-    """Returns the namespace's LimitRanges, or None if the user may not list them."""
-    path = f"/api/v1/namespaces/{visit.namespace}/limitranges"
+async def _core_items(visit: Visit, plural: str) -> list[Object] | None:
+    """Returns the namespace's LimitRanges or ResourceQuotas, or None if the user may not list them."""
+    path = f"/api/v1/namespaces/{visit.namespace}/{plural}"
     try:
         return (await list_all(visit.visitor.client, path, {}, lambda obj: obj))[0]
     except Forbidden:
         return None
     except Refused as error:
-        if error.status != 404:  # A stand-alone server has no LimitRanges.
+        if error.status != 404:  # A stand-alone server has neither.
             raise
         return []
 
 
-async def _meter_spec(visit: Visit) -> Object | None:
-    """Returns the spec of the Meter for pods, or None if there is none that the user may read."""
-    meters = await if_allowed(visit.items("meters", "", f"metadata.name={PODS}"))
+async def _meter_spec(visit: Visit, name: str) -> Object | None:
+    """Returns the spec of a Meter, or None if there is none that the user may read."""
+    meters = await if_allowed(visit.items("meters", "", f"metadata.name={name}"))
     return meters[0]["spec"] if meters else None
