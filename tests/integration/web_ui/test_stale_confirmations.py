@@ -146,7 +146,7 @@ def test_a_lifetime_that_the_page_did_not_show_is_not_unbound(site, home) -> Non
     page.press("Unbind the quota")
 
     assert items(site, home, "crosssecretbindings")[0].get("quotas")
-    page.shows(WARNING, f"{home}/quota", "Shoots")
+    page.shows(WARNING, f"{home}/shoot", "no longer expire")
     page.press("Unbind the quota")
     assert not items(site, home, "crosssecretbindings")[0].get("quotas")
 
