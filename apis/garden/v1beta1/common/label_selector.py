@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
+from apis.kubernetes.namespaces import NAME_LABEL
 from apis.meta import field_errors
 from apis.meta.encoding import codec
 from apis.meta.field_errors import FieldError
@@ -35,15 +36,15 @@ def label_selector(doc: str) -> Struct:
             "matchLabels": MapOf(
                 doc="Labels that must all have these values.",
                 values=LABEL_VALUE,
-                instead_of_null="add a label, or omit the field",
+                instead_of_null="add a label, or omit the field if matchExpressions selects the namespaces",
             ),
             "matchExpressions": ListOf(
                 doc="Requirements that must all be met.",
                 items=requirement,
-                instead_of_null="add a requirement, or omit the field",
+                instead_of_null="add a requirement, or omit the field if matchLabels selects the namespaces",
             ),
         },
-        instead_of_null="add matchLabels, or use {} to select all namespaces",
+        instead_of_null=f"add matchLabels, or to select all namespaces, require that the label {NAME_LABEL} exists",
         # Unknown fields are refused rather than dropped, because `{team: blue}` would otherwise select
         # everything.
         preserve_unknown=True,
