@@ -2,6 +2,8 @@
 
 The schema's defaults drop such keys, so this check comes first. A client-side apply drops them too, but keeps them in
 the last-applied annotation. In a merge patch, null is a removal, and never arrives here.
+
+An unset variable in quotes leaves an empty string. That is never a valid amount, so it only needs an update's status.
 """
 
 from collections.abc import Iterator, Sequence
@@ -14,7 +16,7 @@ from apis.meta import field_errors
 from apis.meta.encoding import codec
 from apis.meta.field_errors import FieldError
 from apis.meta.fieldmanager.apply import LAST_APPLIED, last_applied
-from apis.meta.schema.structural import ListOf, MapOf, SchemaNode, Struct
+from apis.meta.schema.structural import ListOf, MapOf, QuantityText, SchemaNode, Struct
 from apis.meta.unstructured import at, list_at, text_at
 from apis.meta.values import Object
 
@@ -29,7 +31,8 @@ def check(attributes: WriteAttributes, applied: Object | None = None) -> None:
         return
     if attributes.resource.refuses_empty_fields:
         sent = attributes.obj if applied is None else applied
-        if b"null" in codec.encode(sent):
+        encoded = codec.encode(sent)
+        if b"null" in encoded or (attributes.old is not None and b'""' in encoded):
             _check_manifest(attributes, sent, "")
     text, stored = (text_at(obj, "metadata", "annotations", LAST_APPLIED) for obj in (attributes.obj, attributes.old))
     if "null" in text and text != stored:
@@ -66,6 +69,8 @@ def _errors(attributes: WriteAttributes, node: SchemaNode, place: _Place) -> Ite
     if place.sent is None:
         advice = node.instead_of_null or "null is not a valid entry: give it a value, or omit it"
         yield field_errors.type_invalid(place.path, "null", advice)
+    elif isinstance(node, QuantityText) and place.sent == "" and attributes.old is not None:
+        yield field_errors.invalid(place.path, "", "the amount is empty: give a quantity such as 8, 2.49 or 64Gi")
     elif isinstance(node, Struct) and type(place.sent) is dict:
         yield from _field_errors(attributes, node, place)
     elif isinstance(node, MapOf) and type(place.sent) is dict:
