@@ -116,6 +116,8 @@ class AggregatingCluster(Cluster):
         *place, resource = request.path.removeprefix("/api/v1/").split("/")
         if resource == "limitranges":
             return web.json_response({"metadata": {}, "items": self.limit_ranges.get(place[-1], [])})
+        if resource == "resourcequotas":
+            return web.json_response({"metadata": {}, "items": []})
         asked = {"verb": "list", "resource": resource, "namespace": place[-1] if place else ""}
         if not self.may({"user": user, "resourceAttributes": asked}):
             return web.json_response({"message": "forbidden"}, status=403)
