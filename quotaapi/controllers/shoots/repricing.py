@@ -1,7 +1,7 @@
 """Updates the charges of shoots when the prices in their CloudProfile have changed.
 
-A shoot is checked when its profile changes, when this replica becomes the leader, and every few minutes. It
-is only written if its charge or its price list has changed. The new charge is allowed to exceed a quota's
+A shoot is checked when its profile's spec changes, when this replica becomes the leader, and every few minutes.
+It is only written if its charge or its price list has changed. The new charge is allowed to exceed a quota's
 limits, because prices are the operator's decision. A shoot whose machine type or profile no longer exists
 keeps its charge.
 
@@ -41,6 +41,8 @@ _REPRICED = metrics.counter(
 
 def repricing(context: ControllerContext, interval_seconds: float) -> Controller:
     def shoots_of_profile(event: Event) -> Iterable[str]:
+        if not _may_change_prices(event):
+            return ()
         _, _, name = split_object_key(event.record.key)
         return (shoot.key for shoot in context.reader.by_index(SHOOT.plural, "profile", name))
 
@@ -52,6 +54,12 @@ def repricing(context: ControllerContext, interval_seconds: float) -> Controller
         resync_seconds=interval_seconds,
         longest_retry_seconds=interval_seconds,
     )
+
+
+def _may_change_prices(event: Event) -> bool:
+    """Reports whether an event does more to a profile than to change its metadata."""
+    before = event.previous_record
+    return before is None or event.facts is None or before.object().get("spec") != event.record.object().get("spec")
 
 
 async def _reprice(context: ControllerContext, key: str) -> None:

@@ -7,8 +7,10 @@ from dataclasses import replace
 import pytest
 
 from apis.meta.errors import StatusError
+from apis.meta.storage.record import Record, encode_body
 from apis.meta.values import Object
 from quotaapi.controllers.shoots.repricing import repricing
+from storage.interface import Event, Facts
 from tests.helpers.fakes.blocking_webhook import BlockingWebhook
 from tests.helpers.in_process.controllers import reconcile_all, start
 from tests.helpers.in_process.leader_replica import QUOTA, LeaderReplica, leader_replica
@@ -198,6 +200,24 @@ async def test_a_changed_profile_is_noticed_by_the_watch(leader: LeaderReplica, 
     await until(lambda: counted("quotaapi_shoots_repriced_total"))
 
     assert (await leader.charge(QUOTA))["cpu"] == "3"
+
+
+async def test_only_a_profiles_spec_makes_its_shoots_be_checked(leader: LeaderReplica) -> None:
+    await leader.one.put(builders.a_shoot())
+    await settled(leader)
+    (watch,) = repricing(leader.context(), 300).watches
+
+    def stored(profile: Object) -> Record:
+        return Record("garden.sapcloud.io/cloudprofiles/aws", 1, 0, encode_body(profile))
+
+    plain = stored(builders.a_profile())
+    labelled = stored(builders.a_profile() | {"metadata": {"name": "aws", "labels": {"tier": "trial"}}})
+    dearer = stored(builders.a_profile(machines=DEARER))
+    facts = Facts({}, {}, {})
+
+    assert list(watch.keys(Event(labelled, facts, facts, plain))) == []
+    assert list(watch.keys(Event(dearer, facts, facts, plain))) == [SHOOT]
+    assert list(watch.keys(Event(plain, facts, None))) == [SHOOT]
 
 
 async def test_a_blocked_shoot_keeps_its_charge_and_holds_up_no_other(leader: LeaderReplica) -> None:
