@@ -11,6 +11,7 @@ from apis.meta.storage.keys import INTERNAL
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TransactionError
 from quotaapi import __version__
+from quotaapi.cli.progress import ShowProgress, no_progress
 from quotaapi.cli.transfer.export_file import ExportWriter, Summary, read_records
 from quotaapi.controllers.metering.backdating import IMPORTED, SERVED
 from quotaapi.controllers.runtime import leader_election
@@ -64,7 +65,7 @@ async def export_store(store: EtcdStore, file: IO[bytes], monotonic: Callable[[]
     return writer.records
 
 
-async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> int:
+async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary, show: ShowProgress = no_progress) -> int:
     """Imports an export file into an empty store, and returns the store's revision at the end of the import.
 
     The file must have passed `check_export`. Raises CannotLoad, StorageError and TransactionError.
@@ -74,8 +75,14 @@ async def import_store(store: EtcdStore, file: IO[bytes], summary: Summary) -> i
         raise bulk_load.CannotLoad("a server is using it. Stop all servers, and try again")
     # An interrupted load resumes by counting records, and another release might write them in another order.
     data_id = f"{summary.sha256} with {__version__}"
-    records = chain(read_records(file), [Record(SERVED, 0, 0, IMPORTED)])
+    records = chain(_shown(read_records(file), summary.records, show), [Record(SERVED, 0, 0, IMPORTED)])
     return await bulk_load.load(store, _in_import_order(_with_id(records, found[STORE_ID_KEY].record)), data_id)
+
+
+def _shown(records: Iterable[Record], total: int, show: ShowProgress) -> Iterator[Record]:
+    for done, record in enumerate(records, 1):
+        yield record
+        show("Importing the records", done, total)
 
 
 def _with_id(records: Iterable[Record], stored: Record | None) -> Iterator[Record]:

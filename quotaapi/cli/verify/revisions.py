@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from apis.meta.storage.keys import INTERNAL, UNCACHED
 from apis.meta.storage.record import Record
+from quotaapi.cli.progress import ShowProgress, no_progress
 from quotaapi.cli.verify.stored_objects import LedgerViolation
 from quotaapi.cli.verify.verifier import Verifier
 from storage.interface import Backend, Expired, RawEvent
@@ -50,6 +51,7 @@ async def verify(
     report: Callable[[LedgerViolation], None],
     *,
     with_history: bool = False,
+    show: ShowProgress = no_progress,
 ) -> RevisionRange:
     """Checks every revision in `span`, and returns the range that was actually checked.
 
@@ -63,6 +65,7 @@ async def verify(
         raise Unreadable(f"revision {first} is after revision {last}")
     if last > newest:
         raise Unreadable(f"revision {last} does not exist yet: the newest is {newest}")
+    show("Checking the stored objects", 0, 0)
     try:
         async for page in _read_present(backend, first):
             verifier.add(page)
@@ -71,8 +74,9 @@ async def verify(
         raise Compacted(f"revision {first} has been compacted: the oldest available revision is {oldest}") from None
     for violation in verifier.load(first):
         report(violation)
-    await _follow(backend, RevisionRange(first, last), verifier, report)
+    await _follow(backend, RevisionRange(first, last), verifier, report, show)
     if with_history:
+        show("Checking the history of the bill", 0, 0)
         for violation in await _check_history(backend, last, verifier):
             report(violation)
     if not (verifier.versions or verifier.statistics.changes):
@@ -121,7 +125,11 @@ async def _check_history(backend: Backend, revision: int, verifier: Verifier) ->
 
 
 async def _follow(
-    backend: Backend, span: RevisionRange, verifier: Verifier, report: Callable[[LedgerViolation], None]
+    backend: Backend,
+    span: RevisionRange,
+    verifier: Verifier,
+    report: Callable[[LedgerViolation], None],
+    show: ShowProgress,
 ) -> None:
     """Watches etcd, and passes each revision to the verifier.
 
@@ -142,6 +150,7 @@ async def _follow(
                 if revision > span.last:
                     return
                 reached = max(reached, revision)
+                show("Checking the revisions", reached - span.first, span.last - span.first)
                 for violation in await _check(backend, verifier, revision, events):
                     report(violation)
                 if reached == span.last:
