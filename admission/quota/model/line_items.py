@@ -17,6 +17,7 @@ of its objects' items. A day has a bound of its own, because items come and go.
 
 from collections.abc import Iterable, Mapping
 from fractions import Fraction
+from functools import lru_cache
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote
 
@@ -63,17 +64,17 @@ class LineItem(NamedTuple):
 
     @classmethod
     def decode(cls, key: str) -> "LineItem":
-        cluster, metric, type_name, labels, per_hour, per = key.split("|")
-        pairs = (label.split("=") for label in labels.split(",") if label)
-        node_labels = tuple((name, value) for name, value in pairs)
-        return cls(
-            unquote(cluster),
-            metric,
-            unquote(type_name),
-            node_labels,
-            Nanos(Fraction(per_hour) * NANOS),
-            Nanos(Fraction(per) * NANOS),
-        )
+        cluster, _, price = key.partition("|")
+        return cls(unquote(cluster), *_decoded_price(price))
+
+
+@lru_cache(maxsize=1024)  # Each Shoot has its own items, but they all share a few prices.
+def _decoded_price(text: str) -> tuple[str, str, tuple[tuple[str, str], ...], Nanos, Nanos]:
+    """Returns the fields of a `LineItem` that follow its cluster."""
+    metric, type_name, labels, per_hour, per = text.split("|")
+    pairs = (label.split("=") for label in labels.split(",") if label)
+    node_labels = tuple((name, value) for name, value in pairs)
+    return metric, unquote(type_name), node_labels, Nanos(Fraction(per_hour) * NANOS), Nanos(Fraction(per) * NANOS)
 
 
 def encode_items(items: Mapping[str, tuple[int, int]]) -> StoredItems:

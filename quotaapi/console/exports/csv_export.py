@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final
 
 from quotaapi.console.text.display import one_line
@@ -22,13 +23,11 @@ def csv_text(rows: Iterable[Iterable[object]]) -> str:
     All cells are quoted. The exception is None, which is written as an empty field without quotes, so that importers
     can tell a null from an empty string.
     """
-    return "".join(",".join(map(_field, row)) + "\r\n" for row in rows)
+    return "".join(",".join(["" if cell is None else _field(str(cell)) for cell in row]) + "\r\n" for row in rows)
 
 
-def _field(cell: object) -> str:
-    if cell is None:
-        return ""
-    text = str(cell)
+@lru_cache(maxsize=1024)  # Most cells of a bill repeat one in a nearby row.
+def _field(text: str) -> str:
     if _FORMULA.match(text) and not _NUMBER.fullmatch(text):
         text = f"'{text}"
     escaped = _INNER_FORMULA.sub(";'", one_line(text)).replace('"', '""')

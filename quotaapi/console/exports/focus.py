@@ -11,6 +11,7 @@ day or month that was wrong. `InvoiceId` is always null, because quotaapi issues
 from collections.abc import Iterator
 from datetime import date, timedelta
 from decimal import Decimal
+from functools import cache, partial
 from typing import Final
 
 from apis.garden.v1beta1.common.amounts import decimal_text
@@ -69,24 +70,21 @@ def focus_rows(page: Bill, currency: str) -> Iterator[list[str | None]]:
     `page` is one page of a bill. The bill must be grouped by item and by day. `currency` is an ISO 4217
     code.
     """
+    of_day = cache(partial(_day_cells, currency))
     for row in page.rows:
         if row.day is not None and (row.item or COST in row.spent):
-            cells = _common_cells(row, row.day, currency) | _charge_cells(row, row.day)
+            cells = {**of_day(row.day), **_common_cells(row), **_charge_cells(row, row.day)}
             if gaps := page.gaps_of(row):
                 cells["x_Gaps"] = gaps
-            yield [cells.get(column) for column in COLUMNS]
+            yield list(map(cells.get, COLUMNS))
 
 
-def _common_cells(row: BillRow, day: date, currency: str) -> dict[str, str]:
-    cost = _cost(row)
-    namespace = row.correction.namespace if row.correction else row.namespace
+def _day_cells(currency: str, day: date) -> dict[str, str]:
+    """Returns the cells that all rows of one day have in common."""
     month, next_month = month_around(day)
-    cells = {
-        # There are no discounts, so all four kinds of cost are the same.
-        **dict.fromkeys(("BilledCost", "ContractedCost", "EffectiveCost", "ListCost"), cost),
+    return {
         **dict.fromkeys(("BillingAccountId", "BillingAccountName"), _PROVIDER),
         **dict.fromkeys(("InvoiceIssuerName", "ProviderName", "PublisherName"), _PROVIDER),
-        **dict.fromkeys(("SubAccountId", "SubAccountName"), namespace),
         "BillingCurrency": currency,
         "BillingPeriodStart": _midnight(month),
         "BillingPeriodEnd": _midnight(next_month),
@@ -95,6 +93,15 @@ def _common_cells(row: BillRow, day: date, currency: str) -> dict[str, str]:
         "ServiceCategory": "Compute",
         "ServiceSubcategory": "Containers",
         "ServiceName": "Kubernetes",
+    }
+
+
+def _common_cells(row: BillRow) -> dict[str, str]:
+    namespace = row.correction.namespace if row.correction else row.namespace
+    cells = {
+        # There are no discounts, so all four kinds of cost are the same.
+        **dict.fromkeys(("BilledCost", "ContractedCost", "EffectiveCost", "ListCost"), _cost(row)),
+        **dict.fromkeys(("SubAccountId", "SubAccountName"), namespace),
     }
     if row.labels:
         cells["Tags"] = codec.encode(dict(row.labels)).decode()

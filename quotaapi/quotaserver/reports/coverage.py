@@ -90,11 +90,11 @@ def children_of(sources: ReportSources, quota: Record) -> Sequence[Record]:
     return sources.reader.by_index(QUOTA.plural, PARENT_INDEX, _name_of(quota))
 
 
-def bindings_by_namespace(sources: ReportSources, quota: QuotaView) -> dict[str, list[Record]]:
-    """Returns the bindings that list a quota."""
+def bindings_by_namespace(sources: ReportSources, quota: QuotaView, namespace: str = "") -> dict[str, list[Record]]:
+    """Returns the bindings that list a quota, in one namespace or in all."""
     found: dict[str, list[Record]] = {}
     for plural in BINDING_PLURALS.values():
-        for binding in sources.reader.by_index(plural, "quota", str(quota.ref)):
+        for binding in sources.indexed(plural, "quota", str(quota.ref), namespace):
             found.setdefault(split_object_key(binding.key)[1], []).append(binding)
     return found
 
@@ -142,12 +142,11 @@ async def _accounts(
         if quota.selects:
             continue
         owners = Owners((OwningQuota(name, quota.uid),))
-        usages = sources.reader.by_index(QUOTA_USAGE.plural, "quota", name)
+        usages = sources.indexed(QUOTA_USAGE.plural, "quota", name, scope.namespace)
         charges = {split_object_key(usage.key)[1]: usage.header.charge for usage in usages}
-        for namespace, bindings in bindings_by_namespace(sources, quota).items():
-            if scope.namespace in ("", namespace):
-                account = f"{namespace}/{usage_name(quota.namespace, quota.name)}"
-                yield _Account(account, owners, decode(charges.get(namespace)), bindings)
+        for namespace, bindings in bindings_by_namespace(sources, quota, scope.namespace).items():
+            account = f"{namespace}/{usage_name(quota.namespace, quota.name)}"
+            yield _Account(account, owners, decode(charges.get(namespace)), bindings)
         await pause()
 
 

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from admission.quota.dependencies import Dependencies
 from admission.quota.model.view_cache import ViewCache
+from apis.garden.storage_keys import resource_prefix
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from apis.meta.storage.transactor import Transactor
@@ -47,3 +48,9 @@ class ReportSources:
         if (records := self.reader.cached(prefix, predicate=predicate)) is None:
             raise Unavailable("the watch cache has not been loaded")
         return records
+
+    def indexed(self, plural: str, index: str, value: str, namespace: str = "") -> Sequence[Record]:
+        """Returns the cached objects with a value in an index. With a `namespace`, it only looks at that one's."""
+        if not namespace:
+            return self.reader.by_index(plural, index, value)
+        return self.cached(resource_prefix(plural, namespace), lambda facts: value in facts.indexes.get(index, ()))

@@ -6,6 +6,7 @@ from itertools import zip_longest
 from typing import Final
 
 from rich.console import Console
+from rich.segment import Segment, Segments
 from rich.text import Text
 
 from quotaapi.console.text.display import one_line, visible
@@ -98,10 +99,19 @@ class View:
         lines = _lines(rows) if rows else []
         skipped = 0 if self.headers else 1
         widths = _widths(lines[skipped:])
+        waiting = []
         for cells, extra in list(zip_longest(lines, ["", *below] if rows else []))[skipped:]:
-            self.styled(Text((" " * GAP).join(map(str.ljust, cells, widths)).rstrip()))
+            waiting.append((" " * GAP).join(map(str.ljust, cells, widths)).rstrip())
             if extra:
+                self._plain(waiting)
+                waiting = []
                 self.line(f"  {_cell(extra)}", hanging=2, style="dim")
+        self._plain(waiting)
+
+    def _plain(self, lines: Sequence[str]) -> None:
+        """Like `styled`, for lines without styles. It prints them at once, because a table can have thousands."""
+        self._console.print(Segments([Segment(f"{one_line(line)}\n") for line in lines]), soft_wrap=True)
+        self._printed_lines += len(lines)
 
     def narrowed(self, rows: Sequence[Row], *, keep: int, ranked: Sequence[str] = (), remark: str = "") -> None:
         """Prints a table, and hides the columns that don't fit on the terminal.
