@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-from hack.bench import fleet, idle_tabs, servers, workloads
+from hack.bench import fleet, idle_tabs, servers, trial, workloads
 from hack.bench.claims import ClaimComparison, ClaimScale
 from hack.bench.cluster import Installation
 from hack.bench.company import Company
@@ -34,7 +34,8 @@ _ROOT = Path(__file__).resolve().parents[2]
 
 def main() -> None:
     options = _parser().parse_args()
-    if not (options.history or options.tabs or options.fleet or options.events) and shutil.which("wrk") is None:
+    without_wrk = options.history or options.tabs or options.fleet or options.events or options.trial
+    if not without_wrk and shutil.which("wrk") is None:
         raise BenchError("wrk is not installed (Debian: apt-get install wrk)")
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -55,6 +56,8 @@ def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
         return _of_events(options, running).tables()
     if options.fleet:
         return fleet.tables(_ROOT, options.fleet, options.fleet * options.claims_per_cluster, options.rounds)
+    if options.trial:
+        return trial.tables(_ROOT, options.against, options.trial, options.rounds, only=options.views)
     company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
     if options.tabs:
         return idle_tabs.tables(_ROOT, options.against, company, options.tabs, options.rounds)
@@ -166,6 +169,13 @@ def _add_benchmarks(parser: argparse.ArgumentParser) -> None:
         help="measure restarts, new prices and other everyday events instead, with N pods (default %(const)s)",
     )
     add("--tabs", type=int, metavar="N", help="measure the open start pages of N teams in a large company instead")
+    add(
+        "--trial",
+        type=int,
+        nargs="+",
+        metavar="N",
+        help="measure the views and commands of a trial program instead, for each number N of projects with ten Shoots",
+    )
     add("--fleet", type=int, metavar="N", help="measure the hub of N clusters instead")
     add(
         "--history",
@@ -213,7 +223,13 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
     )
     add("--claims-per-cluster", type=int, default=40, metavar="N", help="with --fleet (default %(default)s)")
     add("--quotas", type=int, default=500, help="with --history or --tabs: at least 12 (default %(default)s)")
-    add("--views", nargs="+", default=(), metavar="VIEW", help="with --history: only these, such as /bill or 'top -A'")
+    add(
+        "--views",
+        nargs="+",
+        default=(),
+        metavar="VIEW",
+        help="with --history or --trial: only these, such as /bill or 'top -A'",
+    )
     add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")
 
 

@@ -75,11 +75,8 @@ class Company:
             yield TeamNamespace(f"workspace-{number}", f"team-{team}", f"department-{department}")
 
     def manifests(self) -> list[Object]:
-        """Returns the Namespaces. They are older than the history, or their users wouldn't be allowed to see it."""
-        manifests = [workloads.namespace(workspace.namespace, workspace.labels) for workspace in self.team_namespaces()]
-        for manifest in manifests:
-            manifest["metadata"] |= {"uid": manifest["metadata"]["name"], "creationTimestamp": "2020-01-01T00:00:00Z"}
-        return manifests
+        """Returns the Namespaces."""
+        return [workloads.old_namespace(workspace.namespace, workspace.labels) for workspace in self.team_namespaces()]
 
     def report_capacity(self, server: Server) -> None:
         """Creates the claims' MeteredCluster, with enough nodes for them."""

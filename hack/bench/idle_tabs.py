@@ -13,9 +13,9 @@ from hack.bench import workloads
 from hack.bench.browser import Browser, browsing
 from hack.bench.cluster import wait
 from hack.bench.company import Company, TeamNamespace
-from hack.bench.company_cluster import Person
-from hack.bench.company_site import Site
+from hack.bench.company_site import CompanySite
 from hack.bench.members import API
+from hack.bench.registered_cluster import Person
 from hack.bench.report import Table
 from hack.bench.servers import BenchError
 
@@ -32,8 +32,8 @@ def tables(checkout: Path, other: Path | None, company: Company, tabs: int, roun
     refused = list(company.team_namespaces())[::10]
     homes = _homes(company, refused, tabs)
 
-    def install(name: str, running: ExitStack) -> tuple[Site, Browser]:
-        site = Site(name, checkouts[name], company, running)
+    def install(name: str, running: ExitStack) -> tuple[CompanySite, Browser]:
+        site = CompanySite(name, checkouts[name], company, running)
         _refuse(site, refused)
         cluster = site.join_cluster()
         for home in homes:
@@ -61,7 +61,7 @@ def _homes(company: Company, refused: Sequence[TeamNamespace], tabs: int) -> lis
     return list(homes.values())[:tabs]
 
 
-def _refuse(site: Site, refused: Sequence[TeamNamespace]) -> None:
+def _refuse(site: CompanySite, refused: Sequence[TeamNamespace]) -> None:
     for department in {workspace.department for workspace in refused}:
         site.request("PATCH", f"{API}/namespaces/departments/quotas/{department}", {"spec": {"metrics": {_GPU: "2"}}})
     claim = workloads.manifest("QuotaClaim", _REFUSED, spec={"metrics": {_GPU: "4"}})
@@ -72,7 +72,7 @@ def _refuse(site: Site, refused: Sequence[TeamNamespace]) -> None:
     wait("all refusals are stored", lambda: len(site.request("GET", report)["items"]) == len(refused))
 
 
-def _refresh(site: Site, browser: Browser, homes: Sequence[TeamNamespace]) -> dict[str, float]:
+def _refresh(site: CompanySite, browser: Browser, homes: Sequence[TeamNamespace]) -> dict[str, float]:
     """Loads each start page, and returns the figures for the table. They leave out kube-apiserver."""
     processes = {"server": site.server, "etcd": site.etcd, "web UI": browser.web_ui}
     before = {name: process.cpu_seconds() for name, process in processes.items()}

@@ -12,8 +12,8 @@ import aiohttp
 from hack.bench import clients, workloads
 from hack.bench.company import POD
 from hack.bench.company_cluster import TEAM_MEMBER
-from hack.bench.company_site import Site
 from hack.bench.report import Table
+from hack.bench.site import Site
 from hack.bench.workloads import API_VERSION, Write
 
 _BILLS = 20

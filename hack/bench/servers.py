@@ -123,6 +123,7 @@ def quotaapi_on(
     namespaces: Sequence[Object] = (),
     workload: Workload = SHOOTS,
     flags: Sequence[str] = (),
+    environment: Mapping[str, str] | None = None,
 ) -> Iterator[Server]:
     """Runs a stand-alone quotaapi server on an etcd that is already running, with additional command-line `flags`."""
     program = str(checkout / ".venv/bin/quotaapi")
@@ -138,7 +139,7 @@ def quotaapi_on(
         manifests.mkdir(exist_ok=True)
         (manifests / "namespaces.yaml").write_text("\n---\n".join(map(json.dumps, namespaces)))
         command.append(f"--admission-manifests-dir={manifests}")
-    with process(command, directory / "server.log", f"{url}/readyz") as pid:
+    with process(command, directory / "server.log", f"{url}/readyz", environment) as pid:
         verify = verify_command(program, store)
         yield Server(name, pid, url, directory / "server", store, [workload], verify)
 
@@ -224,10 +225,14 @@ def etcd_binary() -> str:
 
 
 @contextmanager
-def etcd(flags: Sequence[str] = (), environment: Mapping[str, str] | None = None) -> Iterator[Etcd]:
-    """Runs an etcd in a temporary directory."""
+def etcd(
+    flags: Sequence[str] = (), environment: Mapping[str, str] | None = None, data: Path | None = None
+) -> Iterator[Etcd]:
+    """Runs an etcd in a temporary directory. It starts with a copy of the data directory `data`, if there is one."""
     with tempfile.TemporaryDirectory(prefix="quotaapi-bench-") as name:
         directory = Path(name)
+        if data:
+            shutil.copytree(data, directory / "etcd")
         url, peer = (f"http://127.0.0.1:{reserved_port()}" for _ in range(2))
         command = [
             *(etcd_binary(), f"--data-dir={directory / 'etcd'}", "--log-level=warn"),
@@ -246,6 +251,15 @@ def _shared_flags(store: Etcd) -> list[str]:
     tokens.touch(0o600)
     tokens.write_text(f'{TOKEN},bench,bench,"system:masters"\n')
     return ["--bind-address=127.0.0.1", f"--etcd-servers={store.url}", f"--token-auth-file={tokens}"]
+
+
+def cpu_seconds_of(command: Sequence[str]) -> float:
+    """Runs a program to its end, and returns its CPU time. Raises ChildProcessError if it fails."""
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as child:
+        _, status, usage = os.wait4(child.pid, 0)
+    if status:
+        raise ChildProcessError(f"exit code {os.waitstatus_to_exitcode(status)}")
+    return usage.ru_utime + usage.ru_stime
 
 
 @contextmanager

@@ -10,12 +10,11 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from hack.bench import month_end, past_days
+from hack.bench import company_views, month_end, past_days
 from hack.bench.company import FIRST_TEAM, FIRST_TEAM_PATH, Company
-from hack.bench.company_site import Site
+from hack.bench.company_site import CompanySite
 from hack.bench.report import Table, say
 from hack.bench.servers import BenchError
-from hack.bench.views import Views
 from hack.bench.workloads import API_VERSION
 
 _SMALLER_BY = 4
@@ -57,8 +56,8 @@ class SizeAndAge:
             sites = list(threads.map(self._aged_site, names, (self._checkout, other), (ours, theirs)))
             yield from self._reports(sites)
 
-    def _aged_site(self, name: str, checkout: Path, running: ExitStack) -> Site:
-        site = Site(name, checkout, self._company, running)
+    def _aged_site(self, name: str, checkout: Path, running: ExitStack) -> CompanySite:
+        site = CompanySite(name, checkout, self._company, running)
         self._add_history(site)
         return site
 
@@ -68,7 +67,7 @@ class SizeAndAge:
         with ThreadPoolExecutor() as threads, ExitStack() as running:
             small = threads.submit(self._of_smaller_company, smaller)
             small.add_done_callback(_say_if_failed)
-            site = Site("this checkout", self._checkout, company, running)
+            site = CompanySite("this checkout", self._checkout, company, running)
             _take_figures(site)
             young = self._background_work(site)
             young_sizes = _sizes(site)
@@ -84,12 +83,12 @@ class SizeAndAge:
 
     def _of_smaller_company(self, company: Company) -> Figures:
         with ExitStack() as running:
-            site = Site("smaller company", self._checkout, company, running)
+            site = CompanySite("smaller company", self._checkout, company, running)
             _take_figures(site)
             self._add_history(site)
             return self._team_reports(site)
 
-    def _add_history(self, site: Site) -> None:
+    def _add_history(self, site: CompanySite) -> None:
         say(f"{site.name}: storing {self._days} days of history")
         quotas = site.request("GET", f"/apis/{API_VERSION}/quotas")["items"]
         every_metadata = (quota["metadata"] for quota in quotas)
@@ -98,7 +97,7 @@ class SizeAndAge:
             past_days.store(site.etcd, site.company, uids, self._today, self._days)
             site.defragment()
 
-    def _background_work(self, site: Site) -> dict[str, list[float]]:
+    def _background_work(self, site: CompanySite) -> dict[str, list[float]]:
         for _ in range(self._rounds):
             site.measure_start()
             site.measure_verify()
@@ -106,16 +105,16 @@ class SizeAndAge:
             site.measure_resync()
         return _take_figures(site)
 
-    def _reports(self, sites: Sequence[Site]) -> Iterator[Table]:
+    def _reports(self, sites: Sequence[CompanySite]) -> Iterator[Table]:
         with ThreadPoolExecutor() as threads:
-            list(threads.map(Site.join_cluster, sites))
+            list(threads.map(CompanySite.join_cluster, sites))
         month = f"{self._end_of_last_month:%Y-%m}"
-        yield from Views(sites, month, self._rounds, only=self._only_views).tables()
+        yield from company_views.tables(sites, month, self._rounds, only=self._only_views)
         yield _table("size after all views", [site.name for site in sites], *map(_sizes, sites))
         if not self._only_views:
             yield month_end.table(sites, f"from={month}-01&to={self._end_of_last_month}", self._rounds)
 
-    def _team_reports(self, site: Site) -> dict[str, list[float]]:
+    def _team_reports(self, site: CompanySite) -> dict[str, list[float]]:
         """Measures reading one team's bill for last month.
 
         The bill is read both as the quota's owner would read it, and as the finance department would.
@@ -141,14 +140,14 @@ def _say_if_failed(future: Future[Figures]) -> None:
         say(f"one installation has failed: {error!r}")
 
 
-def _take_figures(site: Site) -> dict[str, list[float]]:
+def _take_figures(site: CompanySite) -> dict[str, list[float]]:
     """Returns the measurements that the site has collected since the previous call, and clears them."""
     figures = dict(site.figures)
     site.figures.clear()
     return figures
 
 
-def _sizes(site: Site) -> Figures:
+def _sizes(site: CompanySite) -> Figures:
     status = site.etcd_request("maintenance/status", {})
     sizes = {
         "etcd: database, MB": [int(status["dbSize"]) / 1e6],

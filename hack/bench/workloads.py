@@ -127,6 +127,13 @@ ALL_CLAIMS = f"/apis/{API_VERSION}/quotaclaims"
 _CLAIMED = {"requests.cpu": "250m", "requests.memory": "512Mi", "pods": "1"}
 
 
+def old_namespace(name: str, labels: Mapping[str, str]) -> Object:
+    """Returns a Namespace that is older than the history, or its users wouldn't be allowed to see that."""
+    obj = namespace(name, labels)
+    obj["metadata"] |= {"uid": name, "creationTimestamp": "2020-01-01T00:00:00Z"}
+    return obj
+
+
 def claims_in(name: str) -> str:
     """Returns the path of a namespace's claims."""
     return f"/apis/{API_VERSION}/namespaces/{name}/quotaclaims"

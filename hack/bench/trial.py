@@ -1,0 +1,124 @@
+"""The `--trial` benchmark, which measures the daily work of a sponsor and a member in a trial program."""
+
+import asyncio
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from pathlib import Path
+
+from hack.bench import clients, past_days, servers
+from hack.bench.members import API
+from hack.bench.registered_cluster import ADMINISTRATOR, Person, RegisteredCluster
+from hack.bench.report import Table, say
+from hack.bench.site import Site
+from hack.bench.trial_program import ACCOUNT, FIRST_PROJECT, PROFILE_PATH, SHARE, SPONSOR, TOTAL, TrialProgram
+from hack.bench.views import Views
+
+_MEMBER = Person("member", FIRST_PROJECT)
+_ONE_PROJECT = (
+    f"/namespaces/{FIRST_PROJECT}",
+    f"/clusters/{FIRST_PROJECT}/cluster-0",
+    f"/bill?namespace={FIRST_PROJECT}",
+    *(f"{command} -n {FIRST_PROJECT}" for command in ("show", "expiring", "report")),
+)
+_VIEWS = {
+    ADMINISTRATOR: (
+        *("/", "/search?q=cluster-7", f"/quotas/{TOTAL}", f"/quotas/{SHARE}", f"/bill?quota={TOTAL}"),
+        *(f"/quotas/{SHARE}/bind", f"/namespaces/{FIRST_PROJECT}/end-access?account={ACCOUNT}"),
+        *("requests -n garden-1", "show -A", "expiring -A", f"show {SHARE}", "report -A -o focus"),
+        *(f"report --quota {TOTAL} --by {grouping}" for grouping in ("cluster", "item", "workload")),
+        *_ONE_PROJECT,
+    ),
+    _MEMBER: (f"/?namespace={FIRST_PROJECT}", f"show -n {FIRST_PROJECT}"),
+}
+"""`requests` finds nothing, so it shows how much of each command is the plugin's start."""
+
+
+def tables(
+    checkout: Path, other: Path | None, sizes: Sequence[int], rounds: int, *, only: Sequence[str]
+) -> Iterator[Table]:
+    """Measures a program of each size. With `only`, it measures just those of the administrator's views.
+
+    All checkouts get a copy of the same data, which the other checkout creates because it is usually older.
+    They run concurrently, because only their CPU time is compared.
+    """
+    checkouts = {"this checkout": checkout} | ({"other checkout": other} if other else {})
+    for program in map(TrialProgram, sizes):
+        with program.stored(other or checkout) as data, ExitStack() as running:
+            named = {f"{name}, {program.projects:,} projects": path for name, path in checkouts.items()}
+            yield from _measure(install(program, data, named, running), rounds, only)
+
+
+def install(program: TrialProgram, data: Path, checkouts: Mapping[str, Path], running: ExitStack) -> list[Site]:
+    """Starts each checkout behind a kube-apiserver, with a copy of the program's `data`."""
+
+    def start(name: str, stack: ExitStack) -> Site:
+        site = Site(name, checkouts[name], stack, program.manifests(), data)
+        site.join(RegisteredCluster).bind(_MEMBER, "quotaapi:view", _MEMBER.home)
+        return site
+
+    with ThreadPoolExecutor() as threads:
+        return list(threads.map(start, checkouts, [running.enter_context(ExitStack()) for _ in checkouts]))
+
+
+def _measure(sites: Sequence[Site], rounds: int, only: Sequence[str]) -> Iterator[Table]:
+    names = [site.name for site in sites]
+    memory = Table("a server's RSS, MB", names)
+    for site in sites:
+        memory.add("after its start", site.name, site.server.resident_mb())
+    # The views come last, because `verify` would object to how they touch the history.
+    if not only:
+        operations = Table("CPU time, ms", names)
+        with ThreadPoolExecutor() as threads:
+            for site, figures in zip(sites, threads.map(_operations, sites), strict=True):
+                for row, seconds in figures.items():
+                    operations.add(row, site.name, seconds * 1e3)
+        yield operations
+    views = Views(sites, rounds)
+    for person, wanted in ({ADMINISTRATOR: only} if only else _VIEWS).items():
+        views.measure(person, wanted)
+    yield from views.tables()
+    for site in sites:
+        memory.add("at its peak", site.name, site.server.peak_resident_mb())
+    yield memory
+
+
+def _operations(site: Site) -> dict[str, float]:
+    """Returns the CPU seconds of each operation, including the server's and etcd's, until they are idle again."""
+
+    def run(*arguments: str) -> float:
+        return servers.cpu_seconds_of([site.program("quotaapi"), *arguments])
+
+    def send(path: str, patch: dict[str, object]) -> float:
+        site.request("PATCH", path, patch)
+        return 0
+
+    def scrape() -> float:
+        asyncio.run(clients.read_text(site.server, "/metrics"))
+        return 0
+
+    def import_() -> float:
+        with servers.etcd(past_days.ETCD_FLAGS) as empty:
+            return run("import", export, f"--etcd-servers={empty.url}") + empty.cpu_seconds()
+
+    store = f"--etcd-servers={site.etcd.url}"
+    export = str(site.etcd.directory / "export.jsonl")
+    share = f"{API}/namespaces/{SPONSOR}/quotas/{SHARE.partition('/')[2]}"
+    operations: dict[str, Callable[[], float]] = {
+        "a scrape of `/metrics`": scrape,
+        "a dry run of a shorter lifetime": partial(send, f"{share}?dryRun=All", {"spec": {"clusterLifetimeDays": 7}}),
+        "a new label on the CloudProfile": partial(send, PROFILE_PATH, {"metadata": {"labels": {"tier": "trial"}}}),
+        "`quotaapi verify`": partial(run, "verify", store),
+        "`quotaapi backup`": partial(run, "backup", str(site.etcd.directory / "backup.db"), store),
+        "`quotaapi export`": partial(run, "export", export, store),
+        "`quotaapi import`": import_,
+    }
+    figures = {}
+    for row, operation in operations.items():
+        before = site.cpu_seconds()
+        client_seconds = operation()
+        site.wait_quiet()
+        figures[row] = client_seconds + site.cpu_seconds() - before
+        say(f"{site.name}: {row}: {figures[row]:.2f} s")
+    return figures

@@ -1,0 +1,131 @@
+"""The trial program that the `--trial` benchmark uses: one cloud account, and projects with ten Shoots each.
+
+The Shoots are created by a server whose clock is some days behind, so they have a real history of spending.
+"""
+
+import asyncio
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+from hack.bench import clients, past_days, servers, workloads
+from hack.bench.members import API
+from hack.bench.report import say
+from hack.bench.servers import BenchError
+from hack.bench.site import shut_down, wait_quiet
+from hack.bench.workloads import Object, Write
+
+SPONSOR = "garden-trial"
+ACCOUNT = f"{SPONSOR}/trial-account"
+TOTAL = f"{SPONSOR}/trial-total"
+SHARE = f"{SPONSOR}/trial-project"
+PROFILE_PATH = f"{API}/cloudprofiles/aws"
+FIRST_PROJECT = "garden-0"
+"""This project also stores two quotas of its own."""
+
+HISTORY_DAYS = 10
+"""The lifetime is 14 days, so all Shoots expire within a week."""
+
+_SHOOTS_PER_PROJECT = 10
+_PROJECTS_PER_GRANT = 10
+_PRICED_TYPES = {
+    "machineTypes": [
+        {"name": "small", "cpu": "2", "memory": "8Gi", "pricePerHour": "0.09"},
+        {"name": "large", "cpu": "4", "memory": "16Gi", "pricePerHour": "0.18"},
+    ],
+    "volumeTypes": [{"name": "gp2", "class": "standard", "pricePerGiHour": "0.0001"}],
+}
+_TOTAL_SPEC: Object = {
+    "scope": "secret",
+    "metrics": {"cpu": "1M", "memory": "1Pi"},
+    "budget": {"metrics": {"cost": "1G"}},
+}
+_SHARE_SPEC: Object = {
+    "scope": "project",
+    "metrics": {"cpu": "400", "shoots": "20"},
+    "budget": {"metrics": {"cost": "100k"}},
+    "clusterLifetimeDays": 14,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class TrialProgram:
+    """The size of a trial program."""
+
+    projects: int
+
+    @property
+    def shoots(self) -> int:
+        return self.projects * _SHOOTS_PER_PROJECT
+
+    def manifests(self) -> list[Object]:
+        """Returns the Namespaces."""
+        return [workloads.old_namespace(name, {}) for name in (SPONSOR, *self._names())]
+
+    @contextmanager
+    def stored(self, checkout: Path) -> Iterator[Path]:
+        """Creates the program with the server of `checkout`, and yields an etcd data directory that contains it."""
+        say(f"creating {self.projects:,} projects and {self.shoots:,} Shoots")
+        with tempfile.TemporaryDirectory(prefix="quotaapi-bench-") as directory:
+            data = Path(directory, "etcd")
+            with servers.etcd(past_days.ETCD_FLAGS) as etcd:
+                namespaces = self.manifests()
+                with servers.quotaapi_on(etcd, "past", checkout, namespaces, environment=_clock_behind()) as server:
+                    for writes in self._steps():
+                        asyncio.run(clients.send(server, writes))
+                    shut_down(server)
+                with servers.quotaapi_on(etcd, "present", checkout, namespaces) as server:
+                    wait_quiet(server)  # The leader moves the past days to the history.
+                    shut_down(server)
+                # An idle etcd's files are as good as those after a crash.
+                shutil.copytree(etcd.directory / "etcd", data)
+            yield data
+
+    def _names(self) -> list[str]:
+        return [f"garden-{number}" for number in range(self.projects)]
+
+    def _steps(self) -> Iterator[list[Write]]:
+        """Yields lists of API requests. Each list depends on the previous ones."""
+        own = [f"{FIRST_PROJECT}/{name}" for name in ("own-total", "own-project")]
+        profile = workloads.manifest("CloudProfile", "aws", spec={"aws": {"constraints": _PRICED_TYPES}})
+        quotas = map(_quota, (TOTAL, SHARE, *own), (_TOTAL_SPEC, _SHARE_SPEC) * 2)
+        yield [Write(f"{API}/cloudprofiles", profile), *quotas]
+        yield [_binding(project, "account", ACCOUNT, [TOTAL, SHARE]) for project in self._names()]
+        yield [_binding(FIRST_PROJECT, "own", f"{FIRST_PROJECT}/own-account", own)]
+        requests = [f"{API}/namespaces/{project}/quotarequests" for project in self._names()[::_PROJECTS_PER_GRANT]]
+        more = {"quotaRef": _reference(SHARE), "metrics": {"cpu": "20"}, "reason": "A larger test"}
+        yield [Write(path, workloads.manifest("QuotaRequest", "more", spec=more)) for path in requests]
+        yield [Write(f"{path}/more/approval", {"decision": "Grant"}, "PUT") for path in requests]
+        yield [
+            Write(f"{API}/namespaces/{project}/shoots", workloads.SHOOTS.build(f"cluster-{number}"))
+            for project in self._names()
+            for number in range(_SHOOTS_PER_PROJECT)
+        ]
+
+
+def _clock_behind() -> dict[str, str]:
+    """Returns the environment variables that set a program's clock back."""
+    if shutil.which("faketime") is None:
+        raise BenchError("faketime is not installed (Debian: apt-get install faketime)")
+    library = subprocess.check_output(["faketime", "-m", "now", "printenv", "LD_PRELOAD"], text=True)
+    return {"LD_PRELOAD": library.strip(), "FAKETIME": f"-{HISTORY_DAYS}d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+
+
+def _reference(full_name: str) -> Object:
+    namespace, name = full_name.split("/")
+    return {"namespace": namespace, "name": name}
+
+
+def _quota(full_name: str, spec: Object) -> Write:
+    namespace, name = full_name.split("/")
+    return Write(f"{API}/namespaces/{namespace}/quotas", workloads.manifest("Quota", name, spec=spec))
+
+
+def _binding(project: str, name: str, secret: str, quotas: list[str]) -> Write:
+    references = list(map(_reference, quotas))
+    binding = workloads.manifest("CrossSecretBinding", name, secretRef=_reference(secret), quotas=references)
+    return Write(f"{API}/namespaces/{project}/crosssecretbindings", binding)
