@@ -1,11 +1,12 @@
+{{- include "projects.check" . }}
 {{- $account := .Values.account }}
 {{- range .Values.projects }}
 ---
 apiVersion: garden.sapcloud.io/v1beta1
 kind: CrossSecretBinding
 metadata:
-  name: trial
-  namespace: {{ required "each project needs a namespace" .namespace | quote }}
+  name: {{ $account.binding | quote }}
+  namespace: {{ .namespace | quote }}
 secretRef:
   namespace: {{ $account.namespace | quote }}
   name: {{ $account.secret | quote }}

@@ -1,9 +1,10 @@
+{{- include "projects.check" . }}
 {{- range .Values.projects }}
 ---
 apiVersion: v1
 kind: Namespace
 metadata:
-  name: {{ required "each project needs a namespace" .namespace | quote }}
+  name: {{ .namespace | quote }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -14,5 +15,5 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit}
 subjects:
 - apiGroup: rbac.authorization.k8s.io
   kind: Group
-  name: {{ required (printf "the project %v needs a group" .namespace) .group | quote }}
+  name: {{ .group | quote }}
 {{- end }}
