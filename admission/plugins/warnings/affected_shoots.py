@@ -76,7 +76,7 @@ class AffectedShootWarnings:
                 await self._warn(attributes, "spec", _using(shoots, retired.__contains__, _RETIRED))
         elif (keys := quota_keys(obj)) != quota_keys(old):
             gained = set(keys) - set(quota_keys(old))
-            await self._warn(attributes, "quotas", self._rebound(key, keys, gained), map(QuotaRef.of_key, keys))
+            await self._warn(attributes, "quotas", self._moved(key, keys, gained), map(QuotaRef.of_key, keys))
 
     async def _of_quota(self, attributes: Attributes, new: QuotaView, old: QuotaView) -> None:
         if new.lifetime != old.lifetime:
@@ -97,20 +97,20 @@ class AffectedShootWarnings:
             async for shoot in self._shoots.of_binding(binding.key):
                 yield shoot
 
-    async def _rebound(self, key: str, quotas: Collection[str], gained: Collection[str]) -> AsyncIterator[_Affected]:
-        async for affected in self._moved(key, self._shoots.quotas(quotas), gained):
-            yield affected
-
     async def _moved_by(self, quota: QuotaView, tightened: Collection[str]) -> AsyncIterator[_Affected]:
         for binding in self._shoots.bindings_under(quota.ref):
-            others = self._shoots.quotas([key for key in binding.quota_keys if key != quota.key])
-            async for affected in self._moved(binding.key, [quota, *others], tightened):
+            others = [key for key in binding.quota_keys if key != quota.key]
+            async for affected in self._moved(binding.key, others, tightened, [quota]):
                 yield affected
 
     async def _moved(
-        self, binding_key: str, quotas: Sequence[QuotaView], tightened: Collection[str]
+        self, binding_key: str, keys: Collection[str], tightened: Collection[str], unsaved: Sequence[QuotaView] = ()
     ) -> AsyncIterator[_Affected]:
-        """Yields a binding's Shoots whose expiration moves. The quotas in `tightened` have a shorter lifetime."""
+        """Yields a binding's Shoots whose expiration moves under the `unsaved` quotas and the stored ones in `keys`.
+
+        `tightened` has the keys of the quotas whose lifetime is new to the binding, or shorter than before.
+        """
+        quotas = [*unsaved, *self._shoots.quotas(keys)]
         not_before = self._clock() + self._grace
         days = min((quota.lifetime.days for quota in quotas if quota.lifetime and quota.key in tightened), default=0)
         earlier = f"will be deleted earlier, because of the lifetime of {days} day{'s' * (days != 1)}"
