@@ -1,6 +1,8 @@
 """An edit that changes when Shoots are deleted says so: in its response, in a dry run, and in the web UI."""
 
+import sys
 from datetime import timedelta
+from types import SimpleNamespace
 from uuid import uuid4
 
 import pytest
@@ -59,9 +61,13 @@ def have_request(site: Installation, project: str, **terms) -> None:
 
 
 @pytest.mark.parametrize(
-    ("quota", "days", "facts"), [("trial", 7, SHORTER), ("trial", 30, LATER), ("trial", None, UNLIMITED)]
+    ("quota", "days", "facts"),
+    [("trial", 7, SHORTER), ("plain", 7, SHORTER), ("trial", 30, LATER), ("trial", None, UNLIMITED)],
 )
 def test_changing_a_lifetime(site, project: str, quota: str, days: int | None, facts: tuple[str, ...]) -> None:
+    if quota == "plain":
+        both = {"quotas": [{"namespace": project, "name": name} for name in ("trial", "plain")]}
+        site.api("PATCH", f"namespaces/{project}/crosssecretbindings/binding", both).raise_for_status()
     page = Reader(site.url, ADMIN, f"/quotas/{project}/{quota}/edit")
     page.fill({"Lifetime in days": str(days or "")})
     page.press("Save")
@@ -134,6 +140,21 @@ def test_granting_days(site, project: str) -> None:
     Reader(site.url, ADMIN, f"/requests/{project}/request").shows(WARNING, *GRANTED, "revoked")
     assert mentions(warnings(site, "PUT", approval, {"decision": "Grant"}), *GRANTED, "44 days", "revoked")
     assert warnings(site, "PUT", approval, {"decision": "Deny"}) == ""
+
+
+def test_a_grant_with_an_end_says_beforehand_that_clusters_outlast_it(site, project: str, capsys, monkeypatch) -> None:
+    have_request(site, project, metrics={"cpu": "2"})
+    monkeypatch.setattr(sys, "stdin", SimpleNamespace(readline=lambda: "n\n"))
+    facts = ("not stopped", "14 more days")
+
+    assert site.plugin(ADMIN, "approve", f"{project}/request", "--until=2099-04-30") == 1
+    page = Reader(site.url, ADMIN, f"/requests/{project}/request")
+    page.fill({"Last day": "2099-04-30"})
+    page.press("Approve")
+
+    assert mentions(capsys.readouterr().err, *facts)
+    page.shows(EFFECT, *facts)
+    assert site.api("GET", f"namespaces/{project}/quotarequests/request").json()["status"]["phase"] == "Pending"
 
 
 def test_show_has_the_lifetime_and_includes_a_namespaces_granted_days(site, project: str, capsys) -> None:

@@ -79,3 +79,17 @@ def test_a_grant_stays_while_a_binding_to_another_account_has_its_quota(site, pr
     page.press("End the access")
 
     assert phases(site, project) == {"more": "Granted", "unrelated": "Granted"}
+
+
+def test_a_grant_that_the_user_may_not_revoke_is_named_as_staying(site, project: str) -> None:
+    site.have(
+        a_quota(name=project, scope="project"),
+        a_binding(name="foreign", namespace=project, quotas=[project], secret="foreign"),
+        a_request(name="kept", namespace=project, quota=project, metrics={"cpu": "2"}),
+    )
+    site.api("PUT", f"namespaces/{project}/quotarequests/kept/approval", {"decision": "Grant"}).raise_for_status()
+    user = site.user(f"operator@{project}")
+    page = Reader(site.url, user, f"/namespaces/{project}/end-access?account=garden-trial/foreign")
+
+    page.shows("#staying", "kept")
+    assert not page.select("#grants")
