@@ -57,7 +57,8 @@ def test_a_member_sees_the_next_expirations(trials: ServerProcess) -> None:
 
     named = [found.groups() for line in lines if (found := re.match(r"The cluster (\w+) .* (in \d+ \w+)", line))]
     assert named == [("a", "in 2 days"), ("b", "in 3 days"), ("c", "in 4 days")]
-    assert "kubectl quota expiring" in lines[-1]
+    advice = re.search(r"`kubectl quota (expiring .*)`", lines[-1])[1]
+    assert [line.split()[0] for line in quota(trials, *advice.split())[1:5]] == [f"ann/{name}" for name in "abcd"]
     assert not any("deleted" in line for line in quota(trials, "-n", "cy"))
 
 

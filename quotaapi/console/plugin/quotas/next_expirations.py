@@ -27,4 +27,6 @@ async def print_next_expirations(session: Session, view: View) -> None:
         when = f"will be deleted {time_left(expires, now)}" if expires > now else "is due to be deleted"
         view.remark(f"The cluster {name} {when} ({time_words(expires)}).")
     if later := clusters[_MAX_NAMED:]:
-        view.remark(f"To see {counted(len(later), 'later expiration')}, run `kubectl quota expiring --days N`.")
+        days = max((parse_rfc3339(later[-1][0]) - now).days, 0) + 1
+        command = f"kubectl quota expiring -n {session.namespace} --days {days}"
+        view.remark(f"To see {counted(len(later), 'later expiration')}, run `{command}`.")
