@@ -1,0 +1,132 @@
+"""A sponsor who only has a role in the account's namespace reads its bill in the web UI and with the plugin.
+
+On 1 October 2090, Ann started `dev` and Bob `ml` on the account `aws`, and Cy started `secret` on `gcp`. Ann also ran a
+`secret` there, in the first hour of the next day. Today is 4 October, and all clusters expire in two days. A machine
+costs 1 an hour. Cy has a credit that left the budget of the team `lab` alone.
+"""
+
+import csv
+from collections import Counter
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from operator import itemgetter
+from urllib.parse import urljoin
+
+import pytest
+
+from tests.helpers.objects.builders import a_binding, a_correction, a_priced_profile, a_quota, a_shoot
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.reader import Reader
+from tests.helpers.ui.totals import wrong_totals
+
+pytestmark = pytest.mark.integration
+
+START = datetime(2090, 10, 1, tzinfo=UTC)
+NOW = START + timedelta(3)
+SPONSOR = "operator@garden-trial"
+BILL = "/bill?quota=garden-trial/aws"
+REPORT = ("report", "--quota=garden-trial/aws")
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
+    directory = tmp_path_factory.mktemp("ui")
+    clock = SetClock(directory / "now", START)
+    with installed(directory, program=clock.program(), arguments=["--currency=EUR"]) as site:
+        site.user(SPONSOR)
+        site.cluster.add_namespace("cy", labels={"team": "lab"})
+        lab = a_quota(name="lab", namespace="elsewhere", scope="shared", selects={"team": "lab"})
+        with_budgets = [a_quota(name="aws", days=5), lab]
+        for quota in with_budgets:
+            quota["spec"]["budget"] = {"period": "Month", "metrics": {"cost": "5000"}}
+        site.have(
+            a_priced_profile(small="1", gp2="0"),
+            *with_budgets,
+            a_quota(name="gcp", namespace="elsewhere", days=5),
+            *(a_binding(namespace=project, quotas=["aws"]) for project in ("ann", "bob")),
+            *(
+                a_binding(name="gcp", namespace=own, quotas=["gcp"], quota_namespace="elsewhere")
+                for own in ("ann", "cy")
+            ),
+            a_shoot("secret", 1, namespace="cy", binding="gcp"),
+            a_shoot("dev", 2, namespace="ann"),
+            a_shoot("ml", 1, namespace="bob"),
+        )
+        clock.set(START + timedelta(1))
+        site.have(a_shoot("secret", 1, namespace="ann", binding="gcp"))
+        clock.set(START + timedelta(1, hours=1))
+        site.api("DELETE", "namespaces/ann/shoots/secret").raise_for_status()
+        clock.set(NOW)
+        credit = a_correction("credit", "cy", "2090-10-01", {"cost": "-5"})
+        credit["spec"]["quotas"] = []
+        site.have(credit)
+        yield site
+
+
+def test_the_invoice_has_each_clusters_machine_types(site) -> None:
+    page = Reader(site.url, SPONSOR, BILL)
+
+    page.shows("#items tr", "Machines of type small", "ann/dev", "96.00")
+    page.shows("#items tr", "Machines of type small", "bob/ml", "72.00")
+    assert [row["Cost"] for row in page.rows() if row["Item"].startswith("Other")] == ["48.00"]
+    assert wrong_totals(page.page) == []
+    assert "secret" not in page.text()
+
+    page.press("By cluster")
+
+    assert [(row["Cluster"].split("Cost")[0], row["Cost"]) for row in page.rows()] == [
+        ("ann/dev", "96.00"),
+        ("bob/ml", "72.00"),
+        ("(other)", "48.00"),
+        ("Total", "216.00"),
+    ]
+
+
+@pytest.mark.parametrize(("day", "shoots"), [("01", ["dev", "ml"]), ("02", ["ml"])])
+def test_the_link_from_a_day_leads_to_its_shoots(site, day: str, shoots: list[str]) -> None:
+    page = Reader(site.url, SPONSOR, BILL)
+
+    page.press(f"What ran on 2090-10-{day}")
+
+    assert [row["Workload"].partition("Shoot in")[0] for row in page.rows() if "Shoot" in row["Workload"]] == shoots
+    assert page.rows()[-1]["Cost"] == "72.00"
+
+
+@pytest.mark.parametrize(
+    ("link", "output", "columns"),
+    [
+        ("Export CSV", ("--by=item", "-o", "csv"), ("cluster", "item", "cost EUR")),
+        ("Export FOCUS", ("-o", "focus"), ("x_Cluster", "ChargeDescription", "BilledCost")),
+    ],
+)
+def test_the_files_of_the_web_ui_and_the_plugin_have_the_same_items(site, capsys, link, output, columns) -> None:
+    page = Reader(site.url, SPONSOR, BILL)
+
+    exported = fetch("GET", urljoin(page.url, page.control(link).attrib["href"]), SPONSOR).text
+
+    assert site.plugin(SPONSOR, *REPORT, *output, now=NOW) == 0
+    assert exported == capsys.readouterr().out
+    costs = Counter()
+    for cluster, item, cost in map(itemgetter(*columns), csv.DictReader(exported.splitlines())):
+        costs[cluster, item] += Decimal(cost)
+    assert +costs == {
+        ("ann/dev", "Machines of type small"): 96,
+        ("bob/ml", "Machines of type small"): 72,
+        ("", "Other"): 48,
+    }
+    assert "secret" not in exported
+
+
+def test_the_overview_ends_each_cluster_even_if_the_budget_differs_from_the_bill(site) -> None:
+    rows = Reader(site.url, ADMIN, "/").rows()
+
+    figures = {row["Quota"]: (row["Spent"], row["Forecast"]) for row in rows}
+    assert (figures["garden-trial/aws"], figures["elsewhere/lab"]) == (("216.00", "360"), ("72.00", "120"))
+
+
+def test_a_budget_says_that_its_forecast_is_at_the_current_rate(site) -> None:
+    page = Reader(site.url, SPONSOR, "/quotas/garden-trial/aws")
+
+    page.shows(".budget li", "Forecast", f"{3 * 24 * 31:,}", "at the current rate")
