@@ -146,7 +146,7 @@ class RequestChange(ObjectChange):
         ledger = self._ledger(balances, quota)
         if quota.lifetime is not None:
             days = quota.lifetime.days + granted_days({**ledger.grants, self._name: after})
-            how_long = f"one from the last day can run for {days} more day{'s' * (days != 1)}"
+            how_long = f"one from the last day can run for up to {days} more day{'s' * (days != 1)}"
         elif ledger.used.get("shoots"):
             how_long = "they keep running until they expire or are deleted"
         else:

@@ -93,3 +93,16 @@ def test_a_grant_that_the_user_may_not_revoke_is_named_as_staying(site, project:
 
     page.shows("#staying", "kept")
     assert not page.select("#grants")
+
+
+def test_no_grant_ends_if_the_binding_cannot_be_deleted(site, project: str) -> None:
+    site.have(a_quota(name=project))
+    patch = {"quotas": [{"namespace": project, "name": "small"}, {"namespace": "garden-trial", "name": project}]}
+    site.api("PATCH", f"namespaces/{project}/crosssecretbindings/binding", patch).raise_for_status()
+    user = site.user(f"operator@{project}")
+    page = Reader(site.url, user, f"/namespaces/{project}/end-access?account={project}/account")
+
+    page.press("End the access")
+
+    page.shows(ERROR, f"garden-trial/{project}")
+    assert phases(site, project) == {"more": "Granted", "unrelated": "Granted"}

@@ -44,11 +44,7 @@ async def end_access(visit: Visit) -> Screen:
         review = Review(review.change, review.terms, [text for trial in trials for text in confirming.warnings(trial)])
         if visit.posted:
             confirming.require_confirmed(visit, review)
-            # The grants go first, because this page can't be opened again once the bindings are gone.
-            writes = [
-                (f"The grant {full_name(grant)} was revoked.", partial(_revoke, visit, grant)) for grant in ending
-            ]
-            await confirming.send_all(visit, [*writes, *(_deletion(visit, binding) for binding in bindings)])
+            await _end(visit, bindings, ending)
             raise web.HTTPSeeOther(f"/namespaces/{namespace}?done=ended")
     return Screen(
         "end_access",
@@ -59,6 +55,18 @@ async def end_access(visit: Visit) -> Screen:
         staying=[grant for grant in grants if grant not in ending],
         review=review,
     )
+
+
+async def _end(visit: Visit, bindings: Sequence[Object], grants: Sequence[RawQuotaRequest]) -> None:
+    # The grants go first, because this page can't be opened again once the bindings are gone. So a dry run has to
+    # show that the bindings will follow.
+    for binding in bindings:
+        await _delete(visit, binding, dryRun=["All"])
+    writes: list[confirming.Write] = [
+        *((f"The grant {full_name(grant)} was revoked.", partial(_revoke, visit, grant)) for grant in grants),
+        *((f"The {obj['kind']} {full_name(obj)} was deleted.", partial(_delete, visit, obj)) for obj in bindings),
+    ]
+    await confirming.send_all(visit, writes)
 
 
 async def _grants(visit: Visit, bindings: Sequence[Object], others: Sequence[Object]) -> list[RawQuotaRequest]:
@@ -86,7 +94,6 @@ async def _revoke(visit: Visit, grant: RawQuotaRequest, *, query: dict[str, str]
     return await visit.call("PUT", path, decision, query=query or {})
 
 
-def _deletion(visit: Visit, binding: Object) -> confirming.Write:
+async def _delete(visit: Visit, binding: Object, **options: object) -> None:
     path = path_of(BINDING_PLURALS[binding["kind"]], *namespace_and_name(binding))
-    options = {"preconditions": {"uid": binding["metadata"]["uid"]}}
-    return f"The {binding['kind']} {full_name(binding)} was deleted.", partial(visit.call, "DELETE", path, options)
+    await visit.call("DELETE", path, {"preconditions": {"uid": binding["metadata"]["uid"]}, **options})
