@@ -96,13 +96,26 @@ def test_a_grant_that_the_user_may_not_revoke_is_named_as_staying(site, project:
 
 
 def test_no_grant_ends_if_the_binding_cannot_be_deleted(site, project: str) -> None:
-    site.have(a_quota(name=project))
-    patch = {"quotas": [{"namespace": project, "name": "small"}, {"namespace": "garden-trial", "name": project}]}
-    site.api("PATCH", f"namespaces/{project}/crosssecretbindings/binding", patch).raise_for_status()
+    binding = a_binding(name="mixed", namespace=project, kind="PrivateSecretBinding", quotas=[project], secret="mixed")
+    binding["quotas"].append({"namespace": project, "name": "large"})
+    site.have(a_quota(name=project), binding)
+    grant(site, project, "kept", "large")
     user = site.user(f"operator@{project}")
-    page = Reader(site.url, user, f"/namespaces/{project}/end-access?account={project}/account")
+    page = Reader(site.url, user, f"/namespaces/{project}/end-access?account={project}/mixed")
 
     page.press("End the access")
 
     page.shows(ERROR, f"garden-trial/{project}")
-    assert phases(site, project) == {"more": "Granted", "unrelated": "Granted"}
+    assert phases(site, project)["kept"] == "Granted"
+
+
+def test_ending_the_access_also_ends_the_grants_that_a_move_has_left_behind(site, project: str) -> None:
+    site.cluster.add_namespace(project, labels={"team": project})
+    site.have(a_quota(name="pods", namespace=project, scope="shared", selects={"team": project}))
+    grant(site, project, "for-pods", "pods")
+    patch = {"quotas": [{"namespace": project, "name": name} for name in ("total", "large")]}
+    site.api("PATCH", f"namespaces/{project}/crosssecretbindings/binding", patch).raise_for_status()
+
+    Reader(site.url, ADMIN, f"/namespaces/{project}/end-access?account={project}/account").press("End the access")
+
+    assert phases(site, project) == {"more": "Denied", "unrelated": "Granted", "for-pods": "Granted"}

@@ -70,13 +70,20 @@ async def _end(visit: Visit, bindings: Sequence[Object], grants: Sequence[RawQuo
 
 
 async def _grants(visit: Visit, bindings: Sequence[Object], others: Sequence[Object]) -> list[RawQuotaRequest]:
-    """Returns the namespace's grants on the quotas that `bindings` list, and that none of the `others` does."""
+    """Returns the namespace's grants on the quotas that `bindings` list, and that none of the `others` does.
+
+    It also returns those that a move has left behind, on a quota beside the account that no longer applies.
+    """
     kept = {quota for binding in others for quota in quotas_of(binding)}
     lost = {quota for binding in bindings for quota in quotas_of(binding)} - kept
     requests = await quota_reader.listed_requests(visit, visit.namespace)
     if requests is None:
         requests = await quota_reader.requests_of_quotas(visit, sorted(lost), visit.namespace) or []
-    return [grant for grant in active_grants(requests) if quota_of(grant) in lost]
+    grants = active_grants(requests)
+    if (applied := await quota_reader.listed_applied(visit, visit.namespace)) is not None:
+        unapplied = set(map(quota_of, grants)) - set(map(quota_of, applied))
+        lost |= {quota for quota in unapplied if quota.namespace == secret_of(bindings[0])[0]}
+    return [grant for grant in grants if quota_of(grant) in lost]
 
 
 async def _may_revoke(visit: Visit, grant: RawQuotaRequest) -> bool:
