@@ -87,6 +87,20 @@ def test_a_team_asks_for_more_of_a_shared_quota_and_cannot_withdraw_the_grant(si
     page.shows(ERROR, "approve", f"{home}/all")
 
 
+@pytest.mark.parametrize(
+    ("terms", "said", "unsaid"),
+    [({"additionalLifetimeDays": 7}, "expiration", "limit"), ({"metrics": {"cpu": "4"}}, "limit", "expiration")],
+)
+def test_withdrawing_a_grant_names_the_effect_of_its_terms(site, home, namespace, terms, said, unsaid) -> None:
+    ask(site, namespace, home, **terms)
+    site.api("PUT", f"namespaces/{namespace}/quotarequests/more/approval", {"decision": "Grant"}).raise_for_status()
+
+    (notice,) = Reader(site.url, site.user(f"edit@{namespace}"), f"/requests/{namespace}/more/withdraw").texts(WARNING)
+
+    assert said in notice
+    assert unsaid not in notice
+
+
 def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_plugin(
     site, home, namespace, capsys
 ) -> None:
