@@ -82,6 +82,22 @@ def test_a_limit_on_cpus_does_not_add_machines_to_the_memory_of_pods(site) -> No
     assert (row["CPUs"], row["Memory"]) == ("12 of 50", "11")
 
 
+@pytest.mark.slow
+def test_the_columns_of_two_vendors_and_of_machines_fit_in_the_frame(site, browser) -> None:
+    run(site, "wide", ["wide"], {NVIDIA: "1"}, a_worker(machine="gpu"))
+    site.have(a_team_quota("wide", {"gpu": "10"}))
+
+    browser.open(site.url, ADMIN)
+
+    assert all(any(title in text for text in browser.texts("#quotas thead th")) for title in ("amd", "Machine GPUs"))
+    assert (
+        browser.run(
+            "const frame = document.querySelector('#quotas .scrolling'); return frame.scrollWidth - frame.clientWidth"
+        )
+        == 0
+    )
+
+
 def grow_a_tree(site: Installation, random: Random, root: str) -> None:
     paths = {root: [root]}
     for number in range(random.randint(1, 4)):
