@@ -117,6 +117,13 @@ def keep_a_cluster_longer(trial: Trial) -> None:
     assert trial.days_of_first_cluster() == 30
 
 
+def read_the_bill(trial: Trial) -> None:
+    # The dearest cluster comes first, but both cost 0.00 for some seconds. So each row is looked for on its own.
+    lines = recipe("bill").splitlines()
+    for left_out in ("/first", "/training"):
+        follow(trial.cluster, "\n".join(line for line in lines if left_out not in line), trial.sponsor)
+
+
 @pytest.mark.skipif(shutil.which("helm") is None, reason="there is no helm")
 @pytest.mark.usefixtures("_cleaned_up")
 def test_a_sponsor_runs_a_trial_program(cluster: RealCluster, tmp_path: Path) -> None:
@@ -130,8 +137,10 @@ def test_a_sponsor_runs_a_trial_program(cluster: RealCluster, tmp_path: Path) ->
     give_an_exception(trial)
     keep_a_cluster_longer(trial)
     trial.apply(trial.sponsor, recipe("large-share"))
-    for name in ("shorter-lifetime", "retire", "bill", "move"):
+    for name in ("shorter-lifetime", "retire"):
         follow(cluster, recipe(name), trial.sponsor)
+    read_the_bill(trial)
+    follow(cluster, recipe("move"), trial.sponsor)
     cluster.wait(lambda: trial.days_of_first_cluster() == 60)
 
     trial.run(trial.sponsor, "end-access")
