@@ -171,7 +171,7 @@ class QuotaEvaluator:
         if committed is not None:
             TICKET.get().charge(lambda: _stored_bytes(waiter, committed))
         note_write(write, self.kinds, waiter.required_keys.exclusive, committed)
-        attributes.warnings.extend(change.warnings)
+        attributes.warnings.extend((*attributes.effects, *change.warnings))
         self._record_refusal(write, charged, None)
         return committed
 

@@ -48,8 +48,7 @@ class _Affected(NamedTuple):
 class AffectedShootWarnings:
     """Warns if an update of a quota, a binding or a CloudProfile affects existing Shoots. It never refuses a request.
 
-    It must run after `ReferenceManager`, because a refused request returns its warnings too, and those would
-    reveal the lifetime of a quota that the user may not read. Shoots are only named to a user who may see them.
+    Shoots are only named to a user who may see them.
     """
 
     def __init__(self, shoots: ExistingShoots, rights: Rights, grace: timedelta, clock: Callable[[], datetime]) -> None:
@@ -135,7 +134,7 @@ class AffectedShootWarnings:
         may_name = bool(by_effect) and await self._may_see_shoots(attributes, quotas)
         for effect, shoots in sorted(by_effect.items()):
             subject = "1 existing Shoot" if len(shoots) == 1 else f"{len(shoots)} existing Shoots"
-            attributes.warnings.append(f"{path}: {subject} {effect}{f': {_listed(shoots)}' if may_name else ''}")
+            attributes.effects.append(f"{path}: {subject} {effect}{f': {_listed(shoots)}' if may_name else ''}")
 
     async def _may_see_shoots(self, attributes: Attributes, quotas: Iterable[QuotaRef]) -> bool:
         user = attributes.user

@@ -112,6 +112,7 @@ async def test_a_refused_move_advises_no_request_for_a_quota_that_does_not_apply
     refused = await api.patch("CrossSecretBinding", "bob", "binding", bound_to("tiny"))
 
     assert refused.status == 403
+    assert not any("existing Shoot" in warning for warning in refused.warnings)
     assert "QuotaRequest" not in refused.body["message"]
     assert "requestable" not in str(refused.body["details"])
     assert (await api.create(a_request(namespace="bob", quota="tiny"))).status == 422

@@ -38,6 +38,6 @@ async def test_other_users_only_get_the_count(permission: tuple[str, ...], is_na
 
         await AffectedShootWarnings(shoots, rights, timedelta(1), lambda: world.now).validate(attributes)
 
-    (warning,) = attributes.warnings
+    (warning,) = attributes.effects
     assert mentions(warning, "1 existing Shoot", "3 days")
     assert ("secret" in warning, "garden-dev" in warning) == (is_named, is_named)
