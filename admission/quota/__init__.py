@@ -1,6 +1,6 @@
 """The quota engine, which admits API requests in batches and commits objects together with their ledgers.
 
-The terms that this package uses, such as ledger and guard, are defined in docs/code-glossary.md.
+The terms that this package uses, such as ledger and guard, are defined in docs/reference/glossary.md.
 
 Each part only imports the parts below it:
 

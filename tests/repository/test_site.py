@@ -128,7 +128,7 @@ def test_no_table_or_example_is_wider_than_its_column(site: Path, browser: Brows
 
 
 def test_the_copy_button_takes_the_commands_without_prompts_and_output(site: Path, browser: Browser) -> None:
-    browser.open((site / "index.html").as_uri())
+    browser.open((site / "docs/concepts.html").as_uri())
     browser.until(lambda: browser.texts(".copybtn"), "copy button")
 
     copied = browser.run("""let copied;

@@ -30,7 +30,7 @@ from tests.helpers.server.process import ROOT
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
-TUTORIAL = "docs/gardener/tutorial.md"
+TUTORIAL = "docs/tasks/start.md"
 EXAMPLES = ROOT / "hack/examples"
 
 

@@ -1,4 +1,4 @@
-"""The README's first look at one's own cluster: `hack/serve --observe`, as a user who may only view.
+"""The tutorial's first look at one's own cluster: `hack/serve --observe`, as a user who may only view.
 
 The cluster is one of its own, in which quotaapi is not installed, and nothing else changes the sums.
 """
@@ -183,7 +183,7 @@ def test_one_command_shows_what_a_cluster_requests(
     monkeypatch.setenv("KUBECONFIG", str(a_viewer(cluster)))
     lay_out_clone(tmp_path)
 
-    with running_demo(tmp_path, shlex.split(example("README.md", "observe"), comments=True)) as run:
+    with running_demo(tmp_path, shlex.split(example("docs/tasks/start.md", "observe"), comments=True)) as run:
         assert "Not counted" not in run.output
         assert "The prices are examples" in run.output
         table = run.output.partition("NAMESPACE")[2].splitlines()[1:14]

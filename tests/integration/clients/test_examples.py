@@ -16,7 +16,7 @@ from tests.helpers.server.process import ROOT, ServerProcess
 
 pytestmark = pytest.mark.usefixtures("kubectl_minor")
 
-TUTORIAL = "docs/gardener/tutorial.md"
+TUTORIAL = "docs/tasks/start.md"
 ACCOUNTS = "docs/gardener/accounts.md"
 
 

@@ -114,7 +114,7 @@ def test_the_transcript_in_the_tutorial(quota: Run, examples: ServerProcess) -> 
     limit_range = yaml.safe_load((ROOT / "hack/examples/limit-range/workers.yaml").read_text())
     assert examples.request("POST", ranges, limit_range).status_code == 201
     try:
-        replay(quota, "docs/gardener/tutorial.md", "plugin-session", width=120)
+        replay(quota, "docs/tasks/start.md", "plugin-session", width=120)
     finally:
         examples.request("DELETE", f"{ranges}/workers")
         examples.request("DELETE", "namespaces/garden-blue/quotarequests/demo")

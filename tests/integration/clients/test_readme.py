@@ -80,7 +80,7 @@ def test_the_first_session_prints_what_the_readme_shows(demo: Demo, clone: Path)
         assert_prints(step, lambda command: in_second_shell(command, demo, clone))
 
     stored = in_second_shell("kubectl get squota vision -n research -o json", demo, clone)
-    spec = decode_yaml(example("README.md", "team-quota").encode()).value
+    spec = decode_yaml(example("docs/tasks/start.md", "team-quota").encode()).value
     assert spec.items() <= decode_json(stored.encode()).value["spec"].items()
 
 
@@ -231,3 +231,8 @@ def test_the_package_the_chart_and_the_help_sum_it_up_as_the_readme_does(capsys)
     assert chart["description"] == summary
     assert summary in capsys.readouterr().err
     assert (ROOT / "README.md").read_text().startswith(f"# quotaapi\n\n{summary}")
+
+
+def test_the_readme_registers_the_server_as_the_guide_does() -> None:
+    """The end-to-end tests run the guide's commands."""
+    assert example("README.md", "register") == example("docs/tasks/register.md", "two-commands")

@@ -1,4 +1,4 @@
-"""Differences from Gardener's former API server that may affect clients. See docs/gardener/requirements.md."""
+"""Differences from Gardener's former API server that may affect clients. See docs/gardener/differences.md."""
 
 import pytest
 

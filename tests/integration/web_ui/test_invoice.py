@@ -157,8 +157,8 @@ def test_the_invoice_of_a_team_with_one_namespace_has_one_table_and_proposes_its
     assert [page.control(name).get("value") for name in ("Namespace or quota", "Day or month")] == ["speech", "2026-11"]
 
 
-def test_the_plugin_prints_the_bill_in_the_readme(site, capsys) -> None:
-    command, _, shown = example("README.md", "line-items").partition("\n")
+def test_the_plugin_prints_the_bill_in_the_concepts(site, capsys) -> None:
+    command, _, shown = example("docs/concepts.md", "line-items").partition("\n")
 
     assert site.plugin(MEMBER, *command.removeprefix("$ kubectl quota ").split()) == 0
 
