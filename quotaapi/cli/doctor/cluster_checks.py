@@ -44,7 +44,7 @@ def _own_cluster(state: ClusterState) -> Iterator[Finding]:
     own = next((cluster for cluster in state.clusters if _name(cluster) == name), None)
     if name and (why := obstacle(own, name, state.cluster_uid)):
         is_missing = own is None and METER in state.workloads and not state.is_manual
-        remedy = "Run `helm upgrade` to create it." if is_missing else "See docs/reference/clusters.md."
+        remedy = "Run `helm upgrade` to create it." if is_missing else f"See {_GUIDE}."
         yield error(hub.NOT_JOINED, f"Nothing is metered in this cluster, because {why}", remedy)
 
 
@@ -61,7 +61,7 @@ def check_clusters(state: ClusterState) -> Iterator[Finding]:
         match = namespaces_condition(cluster)
         if match.get("status") == "False" and not shoot_of_cluster(cluster):
             problem = f"The cluster {_name(cluster)} reports that {match['message']}"
-            yield error(match["reason"], problem, 'See docs/reference/clusters.md, "Mistakes".')
+            yield error(match["reason"], problem, 'See docs/tasks/clusters.md, "Namespace mistakes".')
     yield from _orphaned_accounts(state)
     yield from _orphaned_claims(state)
 
