@@ -16,7 +16,6 @@ from tests.helpers.server.process import ROOT
 
 PAGE = "docs/tasks/writing-meters.md"
 RECIPES = "docs/tasks/meter-recipes.md"
-REFERENCE = "docs/reference/meter-expressions.md"
 POD: Object = {"containers": [{"resources": {"requests": {"cpu": "500m"}, "limits": {"nvidia.com/gpu": 1}}}]}
 T4 = {"nvidia.com/gpu.product": "Tesla-T4"}
 SHARED_CARDS = {"resources": {"limits": {"nvidia.com/gpu": "2", "nvidia.com/gpumem": "3k"}}}
@@ -141,7 +140,7 @@ def test_the_refusal_is_as_documented() -> None:
 
 
 def test_the_expressions_in_the_tables_can_be_evaluated() -> None:
-    cells = re.findall(r"\| `([^`]*object\.spec[^`]*)`", (ROOT / REFERENCE).read_text())
+    cells = re.findall(r"\| `([^`]*object\.spec[^`]*)`", (ROOT / PAGE).read_text())
     spec = {"replicas": 2, "cpu": "1", "storageGB": 5, "storage": {}, "template": {"spec": POD}}
 
     assert cells
