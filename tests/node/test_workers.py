@@ -78,7 +78,7 @@ def failing_open(node: Node) -> Iterator[Team]:
 
 
 def report(text: str) -> None:
-    print(text)  # noqa: T201 -- the figures for docs/reference/platforms.md
+    print(text)  # noqa: T201 -- the figures for docs/reference/performance.md
 
 
 def service(team: Team, kind: str, name: str) -> Object:

@@ -20,7 +20,7 @@ const ENTRY_WEIGHT = 0.8;
 // The first match applies. Guides come first, and pages for contributors last.
 const PAGE_WEIGHTS = [
   [/^docs\/(tasks\/|concepts)/, 1.15],
-  [/decisions|model|glossary|architecture|benchmarks|stored-format|CONTRIBUTING|RELEASING/, 0.5],
+  [/decisions|model|glossary|architecture|stored-format|CONTRIBUTING|RELEASING/, 0.5],
   [/^docs\/(gardener|reference\/(fields|commands))\/|^CHANGELOG/, 0.8],
   [/^/, 1],
 ];

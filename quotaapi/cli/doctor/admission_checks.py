@@ -39,7 +39,7 @@ def check_quota_changes(state: ClusterState) -> Iterator[Finding]:
     elif result.outcome is Outcome.FAILED:
         remedy = (
             "Repair that policy or webhook, or limit its rules to the API groups that it is meant for.\n"
-            'For the access that the servers need, see docs/reference/security.md, "Admission".'
+            "For the access that the servers need, see docs/reference/admission.md."
         )
         yield error("AdmissionFails", f"A dry run failed for the unchanged Quota {result.message}", remedy)
     elif result.outcome is Outcome.DENIED:

@@ -130,7 +130,7 @@ def test_a_policy_with_unreadable_parameters_is_named_unless_it_fails_open(clust
     define_constraints(cluster, group)
 
     with doctor.facing(a_constraint(group, "Pod"), *generated(group)):
-        assert mentions(doctor.until("error", CHANGES), "needs-owner", "owners", "docs/reference/security.md")
+        assert mentions(doctor.until("error", CHANGES), "needs-owner", "owners", "docs/reference/admission.md")
 
         cluster.apply(*generated(group, failure_policy="Ignore"))
         doctor.until("ok", CHANGES)

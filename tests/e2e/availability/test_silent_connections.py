@@ -43,7 +43,7 @@ async def test_a_deleted_pod_is_released_before_the_silence_is_a_gap(cluster, ap
 
         async with asyncio.timeout(GAP_SECONDS):
             await until(is_released, seconds=GAP_SECONDS)
-            print(f"released after {time.monotonic() - began:.0f} s")  # noqa: T201 -- for the platforms page
+            print(f"released after {time.monotonic() - began:.0f} s")  # noqa: T201 -- for the performance page
             await until(lambda: "stopped responding" in meter.log(), seconds=GAP_SECONDS)
             await until(is_admitted)
 

@@ -42,7 +42,7 @@ def test_the_documented_example_follows_its_parameter(server, folder) -> None:
     refused = create(server, shoot)
 
     assert refused.status_code == 403
-    assert refused.json()["message"] in (ROOT / "docs/reference/security.md").read_text()
+    assert refused.json()["message"] in (ROOT / "docs/reference/admission.md").read_text()
     labels = 'enforcement_action="deny",error_type="invalid_error",policy="pool-size",policy_binding="pool-size"'
     wait_for_metric(server, f"apiserver_validating_admission_policy_check_total{{{labels}}}", 1)
 

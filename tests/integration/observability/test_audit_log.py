@@ -14,7 +14,7 @@ from tests.helpers.documented import example
 from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_request, a_shoot
 from tests.helpers.server.process import GROUP_PATH, ServerProcess
 
-GUIDE = "docs/reference/security.md"
+GUIDE = "docs/reference/audit.md"
 PREFIX = "quota.garden.sapcloud.io/"
 
 
