@@ -141,7 +141,7 @@ def _ongoing_gap(cluster: str, gaps: Sequence[RawGap]) -> Finding:
     )
     remedy = (
         "That meter's log says why. If a policy or webhook on the hub blocks QuotaClaims, exempt them from it.\n"
-        "Afterwards, see docs/tasks/correct-bill.md."
+        'Afterwards, see docs/tasks/bill.md, "Correct the bill".'
     )
     is_shoot = "namespace" in gaps[0]
     return (warning if is_shoot else error)("OngoingGap", problem, remedy)

@@ -187,7 +187,7 @@ def test_a_policy_that_refuses_the_meters_claims(scene: Scene) -> None:
         scene.until(scene.refusal, "no-claims")
         scene.east.cluster.kubectl("delete", "pod", "ended", "-n", scene.namespace)
 
-        scene.until(scene.hub_errors, "Bill", "east", scene.namespace, "docs/tasks/correct-bill.md")
+        scene.until(scene.hub_errors, "Bill", "east", scene.namespace, "docs/tasks/bill.md")
         assert "no-claims" in scene.east.meters[0].log()
     finally:
         scene.hub.kubectl("delete", "validatingadmissionpolicies,validatingadmissionpolicybindings", "no-claims")

@@ -34,7 +34,6 @@ from tests.helpers.server.set_clock import SetClock
 pytestmark = pytest.mark.integration
 
 PAGE = "docs/tasks/bill.md"
-CORRECTIONS_PAGE = "docs/tasks/correct-bill.md"
 GPU = "requests.nvidia.com/gpu"
 WORKLOADS = {"vision": (8, 2), "speech": (4, 1), "sandbox": (2, 0)}
 """The CPUs and GPUs of each namespace. Each CPU comes with 4Gi of memory."""
@@ -106,8 +105,8 @@ def quota(server: ServerProcess, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-def assert_as_documented(quota: Run, name: str, page: str = PAGE) -> None:
-    for step in example(page, name).split("$ kubectl quota ")[1:]:
+def assert_as_documented(quota: Run, name: str) -> None:
+    for step in example(PAGE, name).split("$ kubectl quota ")[1:]:
         command, shown = step.split("\n", 1)
         printed = quota(command)
         assert re.fullmatch(re.escape(shown).replace("…", ".*"), printed), printed
@@ -138,7 +137,7 @@ def test_the_bill_is_read_and_corrected_as_documented(
     tried = quota("correct -n speech --date 2026-11-20 --metric cost=-20 --reason Test --dry-run")
     assert tried.splitlines()[1].split()[-3:] == ["65.76", "-20.00", "45.76"]
     assert server.request("GET", "corrections").json()["items"] == []
-    assert_as_documented(quota, "bill-correct", CORRECTIONS_PAGE)
+    assert_as_documented(quota, "bill-correct")
     again = "correct -n speech --date 2026-11-20 --metric cost=-20 --reason Test --name broken-node"
     assert main([*again.split(), kubeconfig]) == 1
     assert "kubectl get correction broken-node" in capsys.readouterr().err
@@ -175,8 +174,8 @@ def test_a_correction_needs_consent_and_counts_once_if_responses_are_lost(
         return answer
 
     november = total_cost(quota)
-    assert_as_documented(quota, "bill-correct", CORRECTIONS_PAGE)
-    assert_as_documented(quota, "bill-undo", CORRECTIONS_PAGE)
+    assert_as_documented(quota, "bill-correct")
+    assert_as_documented(quota, "bill-undo")
     monkeypatch.setattr(sys, "stdin", io.StringIO("n\n"))
     code, text = correct("--reason declined")
     assert (code, "platform/research" in text, total_cost(quota)) == (1, True, november)
@@ -249,7 +248,7 @@ def test_the_script_credits_every_team(server: ServerProcess, quota: Run, tmp_pa
     }
 
     def run_script() -> subprocess.CompletedProcess[str]:
-        command = ["bash", "-c", example(CORRECTIONS_PAGE, "bill-credit")]
+        command = ["bash", "-c", example(PAGE, "bill-credit")]
         return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
 
     first = run_script()

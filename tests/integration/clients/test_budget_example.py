@@ -78,7 +78,7 @@ def test_the_example_runs_as_it_is_shown(server, clock, tmp_path) -> None:
     for day in DAYS:
         clock.set(midnight(day))
         run_session(day, server, tmp_path)
-    run_session("quota-bill", server, tmp_path, "docs/reference/reports.md")
+    run_session("quota-bill", server, tmp_path, "docs/reference/billing.md")
 
 
 def test_a_report_counts_a_namespace_once_under_two_quotas(server, clock, capsys) -> None:

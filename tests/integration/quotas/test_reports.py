@@ -26,7 +26,7 @@ async def test_the_documented_example_shows_the_three_largest_workloads(api: Api
     await api.have(a_meter())
     for name, gpus in (("a", 1), ("b", 8), ("c", 2), ("d", 4)):
         await have_pod(api, name, gpus)
-    (path,) = re.findall("/v1beta1/(.*)'", example("docs/reference/reports.md", "largest-workloads"))
+    (path,) = re.findall("/v1beta1/(.*)'", example("docs/reference/billing.md", "largest-workloads"))
 
     (report,) = (await api.request("GET", path)).body["items"]
 
