@@ -1,4 +1,26 @@
-"""Lists the kinds in this API group. To serve a new kind, add its Resource to RESOURCES."""
+"""Lists the kinds in this API group.
+
+To add a kind:
+
+1. Create a module with one `Resource`, in the subpackage of `apis/garden/v1beta1/` that fits its subject. It
+   declares the kind's names, schema, columns and validation rules, and who can read and write it.
+   `apis/meta/resource.py` explains the fields, and `apis/garden/v1beta1/gardener/shootlimitrange.py` is an example.
+2. Add it to `RESOURCES`.
+3. Run `.venv/bin/python -m hack.generate_chart` to update the Helm chart's roles.
+4. If the kind is stored, add its name to `KINDS_ADDED_LATER` in
+   `tests/conformance/stored_formats/test_current_format.py`. Don't add it to the sample of the stored format, which
+   never changes.
+
+From this declaration, the server derives storage, all verbs, watches, `kubectl explain`, OpenAPI, discovery,
+tables, server-side apply and RBAC roles.
+
+A kind without the verb `watch` isn't stored. To compute it for each request, add a class in
+`quotaapi/quotaserver/computed/`. A report only needs one function, which you list in
+`quotaapi/quotaserver/reports/registry.py` to serve it in all three scopes.
+
+To add a subresource, declare it in `API_GROUP`, next to `RESOURCES`, and put its handler in
+`quotaapi/quotaserver/subresources/`.
+"""
 
 from dataclasses import replace
 

@@ -5,6 +5,14 @@ deliberately has its own calendar code.
 
 The `match` statements here have no default case. If you add a period, the type checker reports every place
 that has to handle it.
+
+To add a period:
+
+1. Add it to `Period`. mypy then reports the places that have to handle it.
+2. Decide what it counts on existing ledgers, which didn't record their total when the period began. See
+   `_total_at_start` in `admission/quota/model/spending.py`.
+3. Add it to the separate calendar of `quotaapi verify`, and follow
+   docs/reference/stored-format.md, "Changing the stored format".
 """
 
 from datetime import UTC, date, datetime, time, timedelta
