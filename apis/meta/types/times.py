@@ -1,12 +1,13 @@
 """Formats and parses RFC 3339 timestamps, and parses Go durations."""
 
 import re
-from datetime import UTC, date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from functools import lru_cache
 
+# `datetime.fromisoformat` accepts more than RFC 3339 does, such as an offset of 60 minutes or more.
 _RFC3339 = re.compile(
-    r"([0-9]{4})-([0-9]{2})-([0-9]{2})[Tt]([0-9]{2}):([0-9]{2}):([0-9]{2})(?:[.,]([0-9]+))?"
-    r"(?:[Zz]|([+-])([0-9]{2}):([0-9]{2}))"
+    r"[0-9]{4}-[0-9]{2}-[0-9]{2}[Tt](?:[01][0-9]|2[0-3]):[0-9]{2}:[0-9]{2}(?:[.,][0-9]+)?"
+    r"(?:[Zz]|[+-][0-9]{2}:[0-5][0-9])"
 )
 
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -37,15 +38,10 @@ def parse_rfc3339(text: str) -> datetime:
     Raises ValueError for other formats, for dates that don't exist, and for years that are out of range in
     UTC.
     """
-    match = _RFC3339.fullmatch(text) if len(text) <= 64 else None
-    if match is None:
+    if len(text) > 64 or not _RFC3339.fullmatch(text):
         raise ValueError(f"{_shown(text)} is not an RFC 3339 time")
-    *numbers, fraction, sign, hours, minutes = match.groups()
     try:
-        zone = _zone(sign, hours, minutes) if sign else UTC
-        year, month, day, hour, minute, second = map(int, numbers)
-        microsecond = int((fraction or "")[:6].ljust(6, "0"))
-        moment = datetime(year, month, day, hour, minute, second, microsecond, tzinfo=zone)
+        moment = datetime.fromisoformat(text.upper())
         moment.astimezone(UTC)
     except (ValueError, OverflowError) as e:
         raise ValueError(f"{_shown(text)} is not an RFC 3339 time: {e}") from e
@@ -60,13 +56,6 @@ def month_around(day: date) -> tuple[date, date]:
 def next_month(moment: datetime) -> datetime:
     """Returns the start of the next calendar month after `moment`, in UTC."""
     return datetime.combine(month_around(moment.astimezone(UTC).date())[1], time(), UTC)
-
-
-def _zone(sign: str, hours: str, minutes: str) -> timezone:
-    if int(minutes) > 59:
-        raise ValueError("zone minutes must be in 0..59")
-    offset = timedelta(hours=int(hours), minutes=int(minutes))
-    return timezone(-offset if sign == "-" else offset)
 
 
 def _shown(text: str) -> str:
