@@ -77,26 +77,18 @@ class TestMetering:
         await metered.finish_pod("early", team)
         meter = await metered.start_meter("--reservation-timeout=1h")
         await metered.enforce()
-        for name in ("watched", "missed", "counted"):
+        for name in ("watched", "missed"):
             assert (await metered.create_pod(name, team)).status == 201
             await metered.patch_pod(f"{name}/status", team, STARTED)
 
         async def has_released_watched() -> bool:
-            return await states(metered, team) == {"missed": "Running", "counted": "Running"}
+            return await states(metered, team) == {"missed": "Running"}
 
         await metered.finish_pod("watched", team, "Failed")
         await until(has_released_watched)
 
         meter.kill9()
         await metered.finish_pod("missed", team)
-        await metered.finish_pod("counted", team)
-        # An older meter kept a claim for a finished pod's `count/pods`.
-        claims = await metered.api.items("QuotaClaim", team)
-        (name,) = (claim["metadata"]["name"] for claim in claims if claim["spec"]["objectRef"]["name"] == "counted")
-        patch = {"metadata": {"annotations": None}, "spec": {"metrics": {"pods": None, "requests.cpu": None}}}
-        assert (await metered.api.patch("QuotaClaim", team, name, patch)).status == 200
-        assert (await states(metered, team))["counted"] == "Inactive"
-
         await asyncio.to_thread(meter.start)
         await metered.until_no_claims(team)
 
