@@ -21,7 +21,7 @@ from quotaapi.apiserver.endpoints.request.negotiation import JSON, Clause, claus
 
 _GROUP: Final = "apidiscovery.k8s.io"
 _KIND: Final = "APIGroupDiscoveryList"
-_VERSIONS: Final = ("v2", "v2beta1")
+_VERSION: Final = "v2"
 
 
 def wrap(pages: Mapping[str, Handler], group: ApiGroup) -> Mapping[str, Handler]:
@@ -37,8 +37,7 @@ def wrap(pages: Mapping[str, Handler], group: ApiGroup) -> Mapping[str, Handler]
 
 
 def _either(legacy: Handler, groups: list[Object]) -> Handler:
-    etag = hash_of(codec.encode(groups))
-    by_version = {version: _document(version, groups, etag) for version in _VERSIONS}
+    document = _document(groups)
 
     async def serve(exchange: Exchange) -> web.StreamResponse:
         for clause in clauses(exchange.header("Accept")):
@@ -46,25 +45,22 @@ def _either(legacy: Handler, groups: list[Object]) -> Handler:
                 continue
             if "as" not in clause.parameters:
                 break
-            if (version := _version(clause)) in by_version:
-                document = by_version[version]
+            if _asks_for_document(clause):
                 return static_document.serve(exchange, document, cache_control="public")
         return await legacy(exchange)
 
     return serve
 
 
-def _version(clause: Clause) -> str:
-    """Returns the requested version of aggregated discovery, or "" if something else is requested."""
+def _asks_for_document(clause: Clause) -> bool:
     parameters = clause.parameters
-    if parameters.get("g") != _GROUP or parameters.get("as") != _KIND:
-        return ""
-    return parameters.get("v", "")
+    return (parameters.get("g"), parameters.get("v"), parameters.get("as")) == (_GROUP, _VERSION, _KIND)
 
 
-def _document(version: str, groups: list[Object], etag: str) -> Document:
-    body = {"kind": _KIND, "apiVersion": f"{_GROUP}/{version}", "metadata": {}, "items": groups}
-    return Document(codec.encode(body), f"{JSON};g={_GROUP};v={version};as={_KIND}", etag)
+def _document(groups: list[Object]) -> Document:
+    body = {"kind": _KIND, "apiVersion": f"{_GROUP}/{_VERSION}", "metadata": {}, "items": groups}
+    content_type = f"{JSON};g={_GROUP};v={_VERSION};as={_KIND}"
+    return Document(codec.encode(body), content_type, hash_of(codec.encode(groups)))
 
 
 def _group(name: str, versions: Mapping[str, list[Object]]) -> Object:

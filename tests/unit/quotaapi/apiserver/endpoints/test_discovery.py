@@ -57,9 +57,8 @@ async def test_every_kind_is_listed_as_in_plain_discovery() -> None:
     ("accept", "content_type"),
     [
         (V2, V2),
-        (BETA, BETA),
         (f"{V2},{BETA},application/json", V2),
-        (f"{BETA},{V2}", BETA),
+        (f"{BETA},{V2}", V2),
         (f"{NO_PEER},application/json", V2),
         (f"application/vnd.kubernetes.protobuf;as=APIGroupDiscoveryList;g=x;v=v2,{V2}", V2),
         (f"{TABLE},{V2}", V2),
@@ -71,7 +70,9 @@ async def test_the_first_supported_version_is_served(accept, content_type) -> No
     assert response.headers["Content-Type"] == content_type
 
 
-@pytest.mark.parametrize("accept", ["", "application/json", "*/*", f"application/json,{V2}", f"{V2};q=0,*/*"])
+@pytest.mark.parametrize(
+    "accept", ["", "application/json", "*/*", f"application/json,{V2}", f"{V2};q=0,*/*", f"{BETA},application/json"]
+)
 async def test_clients_that_prefer_plain_json_get_the_legacy_document(accept) -> None:
     response = await get(PAGES, "/apis", {"Accept": accept})
 
