@@ -69,8 +69,6 @@ class Compaction:
         self._sleep = sleep
         self._known: int | None = None
         """The revision that the compaction key had one interval ago, or 0 if the key didn't exist."""
-        self.compacted_revision = 0
-        """The revision to which this replica last compacted etcd."""
 
     async def run(self) -> None:
         """Tries to compact once per interval, until cancelled. Failures are logged."""
@@ -101,7 +99,6 @@ class Compaction:
         self._known = committed.revision
         if old:
             await self._store.compact(old)
-            self.compacted_revision = old
             _log.info("compacted to revision %d", old)
 
 

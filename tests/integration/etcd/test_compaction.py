@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -18,6 +19,12 @@ def compaction(stack: EtcdStack) -> Compaction:
     return Compaction(stack.store, stack.commits.commit)
 
 
+def compactions(stack: EtcdStack) -> AsyncMock:
+    """Returns a record of the stack's calls to compact etcd, which still take effect."""
+    stack.store.compact = AsyncMock(wraps=stack.store.compact)
+    return stack.store.compact
+
+
 async def test_compaction_goes_to_the_revision_of_an_interval_ago(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint) as stack:
         compactor = compaction(stack)
@@ -27,7 +34,7 @@ async def test_compaction_goes_to_the_revision_of_an_interval_ago(own_etcd: Etcd
         between = (await stack.store.current_revision()) - 1
         assert (await stack.store.range("", revision=between)).records
         await compactor.compact_if_due()
-        assert compactor.compacted_revision == between
+        assert (await stack.store.range("", revision=between)).records
         with pytest.raises(Expired):
             await stack.store.range("", revision=between - 1)
         found = (await stack.store.range("", revision=first.revision)).records
@@ -37,24 +44,27 @@ async def test_compaction_goes_to_the_revision_of_an_interval_ago(own_etcd: Etcd
 async def test_of_two_replicas_one_compacts(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint) as one, etcd_stack(own_etcd.endpoint) as two:
         replicas = [compaction(one), compaction(two)]
+        by_one = compactions(one)
+        by_two = compactions(two)
         for _ in range(4):
             for replica in replicas:
                 await replica.compact_if_due()
             await one.commits.commit(create(f"k{await one.store.current_revision()}"))
-        assert replicas[0].compacted_revision > 0
-        assert replicas[1].compacted_revision == 0
+        by_one.assert_awaited()
+        by_two.assert_not_awaited()
 
 
 async def test_another_replica_takes_over_when_the_first_is_gone(own_etcd: EtcdProcess) -> None:
     async with etcd_stack(own_etcd.endpoint) as one, etcd_stack(own_etcd.endpoint) as two:
         first = compaction(one)
         second = compaction(two)
+        by_second = compactions(two)
         for _ in range(3):
             await first.compact_if_due()
             await second.compact_if_due()
         left_at = (await one.store.read([".internal/compaction"]))[1]
         await second.compact_if_due()
-        assert second.compacted_revision == left_at[".internal/compaction"].mod_revision
+        by_second.assert_awaited_with(left_at[".internal/compaction"].mod_revision)
 
 
 async def test_nothing_younger_than_an_interval_is_compacted(own_etcd: EtcdProcess) -> None:
@@ -91,6 +101,7 @@ async def test_compaction_is_postponed_while_etcd_is_away(
         for _ in range(3):
             go_on.release()
             await rounds.get()
-        assert compactor.compacted_revision > 0
+        with pytest.raises(Expired):
+            await stack.store.range("", revision=1)
         running.cancel()
         await asyncio.gather(running, return_exceptions=True)
