@@ -1,20 +1,8 @@
-"""Static types for the JSON form of a MeteredCluster."""
+"""Static types for the JSON form of a MeteredCluster's `status.namespaces`."""
 
 from typing import Required, TypedDict
 
-from apis.garden.v1beta1.wire.common import RawCondition, RawObject, RawQuotaRef
-from apis.garden.v1beta1.wire.meter import RawMeterEntry
-
-
-class RawShootReference(TypedDict):
-    namespace: str
-    name: str
-
-
-class RawMeteredClusterSpec(TypedDict, total=False):
-    action: Required[str]
-    namespaces: list[str]
-    shootRef: RawShootReference
+from apis.garden.v1beta1.wire.common import RawQuotaRef
 
 
 class RawMemberNamespace(TypedDict, total=False):
@@ -22,18 +10,3 @@ class RawMemberNamespace(TypedDict, total=False):
     chargedTo: Required[str]
     reason: Required[str]
     quotaRef: RawQuotaRef
-
-
-class RawMeteredClusterStatus(TypedDict, total=False):
-    conditions: list[RawCondition]
-    observedGeneration: int
-    clusterUID: str
-    version: str
-    meters: list[RawMeterEntry]
-    namespaces: list[RawMemberNamespace]
-    allocatable: dict[str, str]
-
-
-class RawMeteredCluster(RawObject, total=False):
-    spec: RawMeteredClusterSpec
-    status: RawMeteredClusterStatus

@@ -8,8 +8,8 @@ import pytest
 from apis.garden.v1beta1.register import BY_KIND
 from apis.garden.v1beta1.wire.bill import RawBill
 from apis.garden.v1beta1.wire.common import RawMetadata, RawObject
-from apis.garden.v1beta1.wire.meter import RawMeter
-from apis.garden.v1beta1.wire.meteredcluster import RawMeteredCluster
+from apis.garden.v1beta1.wire.meter import RawMeter, RawMeterEntry
+from apis.garden.v1beta1.wire.meteredcluster import RawMemberNamespace
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotaclaim import RawQuotaClaim
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -31,7 +31,6 @@ KINDS: dict[str, Any] = {
     "AppliedQuota": RawAppliedQuota,
     "Bill": RawBill,
     "Meter": RawMeter,
-    "MeteredCluster": RawMeteredCluster,
     "Quota": RawQuota,
     "QuotaClaim": RawQuotaClaim,
     "QuotaRequest": RawQuotaRequest,
@@ -77,3 +76,10 @@ def test_the_type_of_a_kind_matches_its_schema(kind: str) -> None:
     declared = BY_KIND[kind].schema.declaration
 
     assert list(differences(declared, KINDS[kind], kind)) == []
+
+
+@pytest.mark.parametrize(("name", "hint"), [("meters", list[RawMeterEntry]), ("namespaces", list[RawMemberNamespace])])
+def test_the_types_in_a_clusters_status_match_its_schema(name: str, hint: Any) -> None:
+    status = BY_KIND["MeteredCluster"].schema.declaration.fields["status"]
+
+    assert list(differences(status.fields[name], hint, name)) == []
