@@ -148,7 +148,7 @@ class Attempt:
         except NoSpace as error:
             await self._handle_no_space(error, outstanding=False)
         except Corrupt as error:
-            self._store.space_alarm.log_corruption()
+            self._store.alarms.log_corruption()
             fail(self._group.members, Corrupt, str(error))
         except (TransactionError, StorageError) as error:
             fail(self._group.members, Unavailable, str(error))
@@ -321,7 +321,7 @@ class Attempt:
         invalidate the Txn. The Txn could then still be applied, so the transactions fail with OutcomeUnknown
         instead of NoSpace.
         """
-        self._store.space_alarm.raised()
+        self._store.alarms.raised()
         try:
             _, (epoch, *ranges) = await self._store.ranges((self._epoch.key, *self._group.guards))
         except (TransactionError, StorageError) as error:

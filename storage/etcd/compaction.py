@@ -124,7 +124,7 @@ class EarlyCompaction:
         """Notes the current revision, and compacts if space is short. Raises TransactionError or StorageError."""
         newest, found = await self._store.read([COMPACTION_KEY])
         old = self._advance(newest)
-        space = self._store.space_alarm
+        space = self._store.alarms
         if not old or not space.limit_bytes:
             return
         marker = found[COMPACTION_KEY].record

@@ -28,7 +28,7 @@ from typing import Final
 from apis.meta.backoff import Backoff
 from apis.meta.storage.transaction import TransactionError
 from storage.etcd import wire
-from storage.etcd.space_alarm import ALARM, has_alarm, read_limit
+from storage.etcd.alarms import ALARM, has_alarm, read_limit
 from storage.etcd.store import EtcdStore
 from storage.interface import StorageError
 
@@ -80,12 +80,12 @@ class SpaceRecovery:
         """Recovers whenever the alarm is raised, until cancelled. Failures are logged and retried."""
         while True:
             await asyncio.sleep(_STEP_SECONDS)
-            if self._store.space_alarm.full:
+            if self._store.alarms.full:
                 await self._recover()
 
     async def _recover(self) -> None:
         backoff = Backoff(_STEP_SECONDS, _LONGEST_PAUSE_SECONDS)
-        while self._store.space_alarm.full:
+        while self._store.alarms.full:
             try:
                 await self.step()
                 is_stuck = self.full_of_live_data
@@ -174,7 +174,7 @@ class SpaceRecovery:
         for alarm in active.get("alarms", ()):
             if alarm.get("alarm") == ALARM:
                 await self._client.call("/maintenance/alarm", wire.encode({"action": "DEACTIVATE", **alarm}))
-        await self._store.space_alarm.check()
+        await self._store.alarms.check()
 
 
 def _oversized(members: Sequence[_Member]) -> list[_Member]:

@@ -12,11 +12,11 @@ from apis.meta.storage.record import NO_HEADER, Record
 from apis.meta.storage.transaction import NoSpace, Snapshot, TransactionError, Unavailable
 from storage import versioner
 from storage.etcd import records, wire
+from storage.etcd.alarms import Alarms
 from storage.etcd.base_reader import BaseReader
 from storage.etcd.client import Client
 from storage.etcd.errors import FutureRevision, Unanswered
 from storage.etcd.request_durations import timed
-from storage.etcd.space_alarm import SpaceAlarm
 from storage.etcd.store_id import STORE_ID_KEY, StoreIdCheck, store_id_of
 from storage.etcd.watch import EtcdWatch, RawRevision, decode_history_event
 from storage.interface import Expired, HistoryEvent, HistoryMark, RawEvent, RawPage, TooLargeResourceVersion, WrongStore
@@ -62,7 +62,7 @@ class EtcdStore:
         """The ID of the etcd cluster that responded most recently. It is empty before the first response."""
         self.newest_revision = 0
         """The highest revision seen in any response from the current etcd cluster."""
-        self.space_alarm = SpaceAlarm(client)
+        self.alarms = Alarms(client)
         self.restores = RestoreDetector()
         self.id_check = StoreIdCheck()
         self._last_delivered = 0

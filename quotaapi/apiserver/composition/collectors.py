@@ -133,7 +133,7 @@ class EtcdCollector:
     storage: Storage
 
     def collect(self) -> Iterable[Metric]:
-        space = self.storage.store.space_alarm
+        space = self.storage.store.alarms
         yield _WRONG_STORE.of(bool(self.storage.store.id_check.fault))
         yield _ETCD_FULL.of(space.full)
         if space.database_bytes:

@@ -35,7 +35,7 @@ class EtcdHealthCheck:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 # This is a linearizable read, so it only succeeds if etcd has a leader.
                 await self._store.current_revision()
-                await self._store.space_alarm.check()
+                await self._store.alarms.check()
         except TimeoutError:
             self._fault = f"etcd has not answered for {TIMEOUT_SECONDS:g} s"
         except WrongStore:
@@ -50,7 +50,7 @@ def health_checks(
     storage: Storage, etcd: EtcdHealthCheck, cluster: Mapping[str, Callable[[], str]], shutting_down: asyncio.Event
 ) -> Groups:
     stack = storage.stack
-    space = storage.store.space_alarm
+    space = storage.store.alarms
 
     def shutdown() -> str:
         return "the server is shutting down" if shutting_down.is_set() else ""

@@ -124,7 +124,7 @@ def _start_background(
         "group commit": storage.group_commit.run(),
         "reflector": storage.stack.reflector.run(),
         "compaction": storage.compaction.run(),
-        "etcd size limit": storage.store.space_alarm.follow_limit(),
+        "etcd size limit": storage.store.alarms.follow_limit(),
         "etcd health": server.etcd_health.run(),
         "event loop monitor": server.event_loop.run(),
         "certificates": keep_reloading(serving.reload),

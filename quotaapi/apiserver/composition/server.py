@@ -245,7 +245,7 @@ def _once_started(inner: Handler, server: Server, startup_check: Callable[[], st
 
 def _with_honest_dry_runs(inner: Handler, server: Server) -> Handler:
     """Wraps a handler so that dry runs fail like real changes while etcd is corrupt. `quotaapi doctor` sends one."""
-    alarms = server.storage.store.space_alarm
+    alarms = server.storage.store.alarms
 
     async def handle(exchange: Exchange) -> web.StreamResponse:
         if alarms.is_corrupt and exchange.info.mutating and "dryRun" in query.parse(exchange.info.query):

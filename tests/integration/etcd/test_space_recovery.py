@@ -44,7 +44,7 @@ def etcd(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[EtcdProcess
 @pytest.fixture
 async def store(etcd: EtcdProcess) -> AsyncIterator[EtcdStore]:
     async with etcd_stack(etcd.endpoint) as stack:
-        stack.store.space_alarm.limit_bytes = LIMIT_BYTES
+        stack.store.alarms.limit_bytes = LIMIT_BYTES
         yield stack.store
 
 
@@ -52,14 +52,14 @@ async def fill(store: EtcdStore, keys: Iterable[str]) -> None:
     with suppress(NoSpace):
         for key in keys:
             await store.put(key, VALUE)
-    await store.space_alarm.check()
-    assert store.space_alarm.full
+    await store.alarms.check()
+    assert store.alarms.full
 
 
 async def fill_to(store: EtcdStore, share: float) -> None:
-    while store.space_alarm.used_bytes <= share * LIMIT_BYTES:
+    while store.alarms.used_bytes <= share * LIMIT_BYTES:
         await store.put("key", VALUE)
-        await store.space_alarm.check()
+        await store.alarms.check()
 
 
 async def file_share(store: EtcdStore) -> float:
@@ -77,7 +77,7 @@ async def is_kept(store: EtcdStore, revision: int) -> bool:
 async def recover(store: EtcdStore, recovery: SpaceRecovery) -> None:
     async def has_space() -> bool:
         await recovery.step()
-        return not store.space_alarm.full
+        return not store.alarms.full
 
     await until(has_space)
     await store.put("key", VALUE)
@@ -129,7 +129,7 @@ async def test_history_is_only_given_up_after_the_alarm(store: EtcdStore, etcd: 
     recovery = SpaceRecovery(store)
     while await file_share(store) <= MAX_FILE_SHARE:
         await store.put("key", VALUE)
-    store.space_alarm.raised()  # This replica hasn't noticed that another one has cleared the alarm.
+    store.alarms.raised()  # This replica hasn't noticed that another one has cleared the alarm.
     await recovery.step()
     assert await is_kept(store, 1)
 
@@ -148,7 +148,7 @@ async def test_live_data_is_never_defragmented_and_a_higher_limit_clears_the_ala
     for _ in range(12):
         await recovery.step()
 
-    assert (recovery.full_of_live_data, store.space_alarm.full, defragmentations(etcd)) == (True, True, 0)
+    assert (recovery.full_of_live_data, store.alarms.full, defragmentations(etcd)) == (True, True, 0)
     etcd.kill()
     etcd.arguments += (f"--quota-backend-bytes={2 * LIMIT_BYTES}",)
     await asyncio.to_thread(etcd.start)

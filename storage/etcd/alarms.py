@@ -1,7 +1,7 @@
-"""Tracks whether etcd is refusing writes because its database has reached its size limit.
+"""Tracks the two alarms with which etcd refuses writes.
 
-When that happens, etcd raises the NOSPACE alarm and refuses writes from all clients until space has been freed
-and the alarm cleared (`space_recovery.py`). Reads and watches keep working.
+When its database reaches its size limit, etcd raises the NOSPACE alarm. It then refuses writes from all clients until
+space has been freed and the alarm cleared (`space_recovery.py`). Reads and watches keep working.
 
 etcd's only other alarm, CORRUPT, has the same effect. Only an administrator can deal with it, so it is just reported.
 """
@@ -45,8 +45,8 @@ async def read_limit(client: Client, url: str) -> int:
     raise Unavailable(f"etcd at {url} reports no size limit")
 
 
-class SpaceAlarm:
-    """The last known state of etcd's NOSPACE alarm, based on refused writes and on etcd's status."""
+class Alarms:
+    """The last known state of etcd's alarms, based on refused writes and on etcd's status."""
 
     def __init__(self, client: Client, *, monotonic: Callable[[], float] = time.monotonic) -> None:
         self._client = client
