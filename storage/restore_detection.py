@@ -1,4 +1,4 @@
-"""Detects that etcd has been restored from a backup. All checks for this are in this module (decision 16).
+"""Detects that etcd has been restored from a backup. All checks for this are in this module.
 
 A restored etcd issues the same revision numbers again, but with different contents. There are three signs of
 a restore:
@@ -22,6 +22,9 @@ reflector reload it. The other checks call `RestoreDetector.on_restore`.
 
 A client can also bring the old history with it, in the continue token of a list. So a token has a `HistoryMark`, and
 the list expires if etcd has another Txn at the mark's revision.
+
+A restore can only go unnoticed if it fits between two pages of the cache's load, and no request fails. Writes are
+still safe then because of their own compares, but reads may be wrong until the replica restarts.
 """
 
 import asyncio

@@ -26,6 +26,14 @@ time along with the old claims, so the gap covers exactly what was lost.
 The time has a hidden record of its own, because a field in the MeteredCluster would wake its watchers. Readers compare
 it with their clock, so they notice a silence even while nothing can be written. The leader only copies the result
 into the conditions (`quotaapi.controllers.metering.meter_liveness`).
+
+The alternatives have these drawbacks:
+
+* Withholding heartbeats while a claim is refused would put one team's trouble on every team's bill.
+* A meter that reported finished gaps would lose them in a restart, and one broken replica would report gaps while the
+  other does the work.
+* A warning that depends on the cluster's status would disappear with its cause, although the bill stays wrong.
+* Accepting all claims of a Shoot, so that none is ever refused, would let a few projects exhaust the servers' memory.
 """
 
 from collections.abc import Iterable, Mapping

@@ -4,6 +4,11 @@ The additions are quantity arithmetic, `podResources` and `fail`.
 
 A Kubernetes admission policy rejects all of these. So an expression that works in a policy has the same
 meaning in a Meter.
+
+A policy compares, but a Meter computes. In Kubernetes' CEL, a quantity can't be multiplied, `replicas * 0.5` has no
+overload, and `quantity(2)` is an error although a field may hold `2` or `"2"`. The way around, through
+`asApproximateFloat`, is long and loses bytes. Policies don't get the additions, since they must also run in
+kube-apiserver.
 """
 
 import operator

@@ -102,7 +102,6 @@ def _with_navigation(pages: dict[str, str]) -> dict[str, str]:
             pages[name] = f"{_NOT_SEARCHED}# {title}\n{text}{_toctree(_linked_pages(text), ':hidden:')}"
             entries.append(f"/{name}")
         pages["index.md"] += _toctree(entries, ":hidden:", f":caption: {caption}")
-    pages[_site_path("docs/decisions/README.md")] += _toctree(["*"], ":glob:", ":titlesonly:")
     return pages
 
 

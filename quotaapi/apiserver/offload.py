@@ -13,6 +13,13 @@ use locks or caches that belong to the event loop. Expensive CEL expressions run
 *Long lists are processed in chunks*, and other tasks get to run in between:
 
     async for some in in_parts(records): ...
+
+A single call into C still runs in one piece, and a thread wouldn't help with it. Decoding 3 MB of JSON, for example,
+takes 10 to 40 ms.
+
+Separate processes would have to receive and return the object, and the event loop would have to assemble it. Cutting
+the work on one object into slices would turn every loop of the validation into a generator, and slow down small
+requests.
 """
 
 import asyncio

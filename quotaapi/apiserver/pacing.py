@@ -9,6 +9,8 @@ had to wait. That leaves about a fifth of the time to the reads, even if each ro
 
 Each controller takes its turns like one read. Its work runs in many tasks, and a round of the event loop would take a
 step in all of them. So it is paced where it starts those tasks, and each one counts as a fixed part of the slice.
+
+A thread for reports would compete for Python's global interpreter lock, and a process would need its own watch cache.
 """
 
 import asyncio

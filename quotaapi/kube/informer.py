@@ -362,7 +362,8 @@ class Informer(Generic[T]):
 class RestoreSafeInformer(Informer[T]):
     """An informer that only resumes a watch from a timely final bookmark. Use it for quotaapi's own API group.
 
-    quotaapi's servers only send that bookmark once etcd has confirmed that it wasn't restored (decision 111).
+    quotaapi's servers only send that bookmark once etcd has confirmed that it wasn't restored
+    (docs/decisions.md, "Meters list again").
     kube-apiserver makes no such check, and may send no bookmark at all.
     """
 

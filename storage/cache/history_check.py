@@ -1,7 +1,8 @@
 """Confirms that etcd wasn't restored, on behalf of all the watches that are ending.
 
 A server that was frozen or cut off from etcd can end a watch on time without having noticed a restore. If the client
-resumed that watch on another server, it would keep the lost changes in its cache forever (decision 111).
+resumed that watch on another server, it would keep the lost changes in its cache forever
+(docs/decisions.md, "Meters list again").
 
 A large hub ends more than a hundred watches per second, so they share one read, and reuse its result for a moment.
 """

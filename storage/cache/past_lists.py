@@ -16,6 +16,14 @@ Nothing is kept between pages. So any replica can serve the next page, and an ab
 that started after the list's revision reads the departures that it has missed from etcd's history, once.
 
 A page combines two sources, so they must have the same history. That is checked after the page has been built.
+
+This matters most after a restart of the servers, when all meters list their clusters' claims at once. A snapshot for
+each list, as in kube-apiserver, would keep a second copy of every claim in memory during a repricing, and the other
+replicas wouldn't have it. Undoing the events in the cache's window fails too, because a repricing overflows the
+window.
+
+A page is still read from etcd's whole range if the replica is more than three seconds behind, or if more than 20,000
+objects have been deleted or relabelled since the first page. That is slow, but correct.
 """
 
 import asyncio

@@ -7,7 +7,8 @@ older than the window. This module supplies its events until it has caught up wi
 window (see `subscription`).
 
 The events are read on demand rather than when the cache is loaded. This keeps loading fast, and lets a watch
-resume from as far back as etcd's compaction allows.
+resume from as far back as etcd's compaction allows. Filling the windows at the start could only cover a fixed
+period, and they would still drop events while a client is away.
 
 *The etcd watch.* Events are read by watching all of the server's keys from a past revision. This etcd watch
 includes the previous value of each changed key, because selectors are evaluated on both the old and the new

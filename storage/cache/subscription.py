@@ -19,6 +19,9 @@ So unlike in kube-apiserver, a client that is too slow for its queue isn't disco
 gets the remaining events from the window or from etcd's history.
 
 While etcd is unavailable, a watch that needs the history waits silently, like any other watch.
+
+Disconnecting a slow client would end `kubectl get -w` without an error. An ERROR event would be worse, because most
+errors make a reflector list again. A watch can lag until compaction overtakes it, and then a 410 is correct.
 """
 
 import asyncio

@@ -58,6 +58,13 @@ written keys instead, and looks for the Txn's ID.
 waited `deadline_seconds` to be sent or resent fails with Unavailable, which means that nothing was written.
 If a caller is cancelled, its transaction is withdrawn, provided that it is still waiting. Once a Txn has been
 sent, the server always follows it through to its outcome.
+
+*The cost of surviving duplicates.* If a conflict was caused only by keys that existed, these may be gone when another
+copy arrives. So the epoch is bumped before such a conflict is reported. A conflict between replicas about a single
+key also reads etcd's events. The epoch carries the Txn's ID, which a Txn that only deletes could store nowhere else.
+Putting the epoch in every Txn would make recognition simpler, but would add a tenth to the bytes of a single create.
+As it is, only creates and deletes that change no existing ledger put that key, such as a namespace's first binding.
+`docs/model/commit.pml` shows that each of the rules for duplicates is needed.
 """
 
 import asyncio

@@ -52,7 +52,7 @@ def search(site: Path, browser: Browser, query: str) -> list[str]:
     ("link", "source_url", "expected"),
     [
         ("[a](../README.md#limits)", SOURCE, "[a](/index.md#limits)"),
-        ("[a](decisions)", SOURCE, "[a](/docs/decisions/index.md)"),
+        ("[a](model)", SOURCE, "[a](/docs/model/index.md)"),
         ('[a](../main.py "title")', SOURCE, f'[a]({SOURCE}/main.py "title")'),
         ('[a](reference/fields.md "Quota")', SOURCE, "[a](/docs/reference/fields/quota.md)"),
         ("[a](../main.py)", "", "a"),
@@ -61,7 +61,7 @@ def search(site: Path, browser: Browser, query: str) -> list[str]:
 )
 def test_a_link_leads_to_the_site_or_the_repository(link: str, source_url: str, expected: str, tmp_path: Path) -> None:
     docs = tmp_path / "docs"
-    pages = ("README.md", "decisions/README.md", "reference/fields.md", "reference/commands.md")
+    pages = ("README.md", "model/README.md", "reference/fields.md", "reference/commands.md")
     for name in ("README.md", "main.py", *(f"docs/{page}" for page in pages)):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text("# Title\n\nText.\n")
@@ -159,7 +159,7 @@ def test_the_copy_button_takes_the_commands_without_prompts_and_output(site: Pat
 def test_a_search_finds_the_guide_before_any_decision(site: Path, browser: Browser, query: str, guide: str) -> None:
     found = " ".join(search(site, browser, query))
 
-    assert f"docs/tasks/{guide}.html" in found.partition("docs/decisions/")[0]
+    assert f"docs/tasks/{guide}.html" in found.partition("docs/decisions.html")[0]
 
 
 def test_a_pages_best_section_does_not_hide_its_second_best(site: Path, browser: Browser) -> None:

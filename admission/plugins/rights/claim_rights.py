@@ -19,6 +19,11 @@ apply to users who may delete all claims in the namespace at once.
 
 In a terminating namespace, anyone but a meter can delete a cluster's claims, because the namespace controller has no
 other permission. That doesn't cover `releaseFinalizer=true`, so the claim of an object that still exists survives.
+
+Kubernetes asks similar questions with `bind` on roles and `sign` on signers. Deriving the cluster from the user's
+name, as the Node authorizer does, would dictate how clusters authenticate. It would also need another mechanism to
+restrict a cluster to some namespaces, which a RoleBinding does for a verb. Requiring a new permission from ordinary
+programs, instead of recognizing meters, would break custom roles and Kubernetes' garbage collector.
 """
 
 from admission.attributes import Attributes

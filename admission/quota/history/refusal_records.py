@@ -24,6 +24,16 @@ stored ones.
 **A row records whom it belongs to.** It contains the uid of its namespace, and the names and uids of each
 exceeded quota, of its ancestors, and of its descendants that selected the namespace at that time. Creating,
 deleting or moving quotas or namespaces later therefore doesn't reveal the row to anyone new.
+
+That is also how a team sees its department's refusals. Looking up the team's current namespaces instead would show it
+the past of any namespace that moves in.
+
+**The index** keeps a department's report from reading every other team's records. The bill's index can't be reused,
+because it leaves out namespaces that have spent nothing, such as one whose first pod was refused. An entry is written
+once a day, and before its record, so a crash can leave an entry too many but never one too few.
+
+**The meter's temporary refusals aren't recorded.** No limit was exceeded, so there is no quota to name, and raising
+one wouldn't help.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

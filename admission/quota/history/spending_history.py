@@ -31,6 +31,10 @@ costs nothing but space in etcd.
 **A day moves from its ledger to the history in one transaction** (`write_rules/day_recording.py`). A reader
 reads the ledgers first and the history second. If a day moves between the two reads, the reader sees it
 twice, and uses the copy from the history. It never misses a day.
+
+**A record holds a month, and its key begins with that month.** With the namespace first, last month's bill would have
+to skip through 400 days of every namespace that ever existed. Daily records would never need rewriting, but they
+would repeat every name, and make a bill several times slower.
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -32,6 +32,13 @@ They duplicate some of the spending in the namespace's books, so they are never 
 **A day is rounded once,** when it becomes a `Day`: its amounts are rounded down from nano-milliseconds to
 nano-hours, where a nano is 10^-9 of the metric's unit. All sums in a bill are sums of those integers, so they
 agree exactly in every grouping and over any range of days.
+
+**Why days are whole, and rounded so finely.** If each change of a label split the day, anyone who can change a child
+quota could create any number of records. Budgets do change at once, so on the day of a move, a quota's budget and its
+bill can differ. Rounding a day to cents would make very short jobs free.
+
+**Why the leader writes the history.** If the first write of each day stored the previous one, a quiet namespace would
+never be recorded, and its ledger could never be removed.
 """
 
 from collections.abc import Callable, Iterator, Mapping

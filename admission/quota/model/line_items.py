@@ -13,6 +13,12 @@ ledgers have no items, so a pod writes them once, however many quotas apply.
 **The number of items is bounded,** because tenants choose the names of their Shoots. A ledger only takes the items that
 it has space for, and the object's header records the ones that were taken. So the ledger's items always equal the sum
 of its objects' items. A day has a bound of its own, because items come and go.
+
+A full ledger refuses nothing. It leaves out an item's cluster, and then the item, until the object's charge or prices
+change. So a project with hundreds of Shoots still sees its machine types.
+
+**The meter reports the prices in the claim's status.** If the server looked them up in the Meter, they could differ
+from those behind the running cost.
 """
 
 from collections.abc import Iterable, Mapping

@@ -20,6 +20,14 @@ can't search for these accounts, so they are read beforehand. That is safe, beca
 spent nothing, so its undo must not add 900.
 
 One transaction writes the Correction, the budgets and the `CorrectedMonth`.
+
+**Why it works this way.**
+
+* Since a Correction is booked on the current day, a month is closed when it ends, and nobody has to close it.
+* Refusing a Correction for a month with several owners would let a department admin block it by adding a child quota.
+  Giving all of it to the last owners would credit them for days that others paid for.
+* A credit reads the month's earlier Corrections, because keeping sums by owner would change the stored format.
+* A rounded refund keeps the amount in its spec, because applying the same manifest again must succeed.
 """
 
 from abc import ABC, abstractmethod

@@ -27,6 +27,12 @@ refers to it by mistake. The quota is only terminating until the leader has ende
 
 The terminating object itself records the work that remains. If the leader crashes or changes between the
 removal of the last user and step 4, the next leader finds the object.
+
+*Why these steps.* If a DELETE were refused, as in Gardener's design, Argo CD couldn't rename a Quota, Flux would
+leave it behind, and `helm uninstall` could stop halfway. Unlike in Kubernetes, the DELETE adds the finalizer, and not
+the create. So an unused object goes at once, even without a leader, and manifests don't differ from what is stored.
+Step 4 takes about a second. Doing it in the last user's transaction would skip the object's admission, and every
+removal of a Shoot would have to lock its binding and quotas for writing.
 """
 
 from collections.abc import Sequence

@@ -5,7 +5,7 @@ issues version 1 certificates when it is given no extensions.
 
 This module mostly follows the rules of Go's verifier, which kube-apiserver uses. However, it rejects any
 certificate that has name constraints or unknown critical extensions. The other differences are
-listed in `docs/decisions/0011-*.md`.
+listed in docs/decisions.md, "Client certificates".
 """
 
 from collections.abc import Sequence

@@ -11,6 +11,15 @@ it removes the references to owners outside the API group, and then records its 
 * **Any number of replicas can do this at once, or be interrupted.** The cluster is recorded last, and each write
   requires that it hasn't been yet. So no replica removes a reference that a client has added after the adoption.
 * **The writes bypass admission.** No charge depends on an owner, and a webhook must not keep the servers from starting.
+
+The server does this, and not `import`, because snapshots are restored with etcd's own tools, and an import doesn't
+know which cluster will serve its data. It doesn't look up each owner. That would need permission to read every kind,
+and an owner that was deleted on purpose would look the same. A reference can be added again, but a deleted Shoot's
+cluster can't be brought back. The uid is a field of an existing record, so earlier releases ignore it, but export and
+import it.
+
+The price is that a server in a cluster answers with 503 while it reloads its watch cache, instead of reading from
+etcd. Until the load has finished, it can't know whose data etcd contains.
 """
 
 import asyncio

@@ -26,6 +26,11 @@ so do the checks that are part of the commit.
 
 *Refusals.* The record from step 1 might be outdated. A commit would detect that, but a refused request never
 commits. So before a request is refused, the record is checked against etcd.
+
+*Consequences.* All plugins run this way, because one path is easier to trust than two, and the built-in plugins also
+call kube-apiserver. A first attempt waits for nobody, so a silent webhook doesn't block the object. A slow request
+that is overtaken for 60 seconds ends in a conflict. If only the usage has changed, the client's preconditions are
+checked again, but the plugins may have seen an older `status.used`.
 """
 
 import asyncio

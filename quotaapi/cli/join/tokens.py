@@ -2,7 +2,17 @@
 
 Each token is a numbered Secret of the type `kubernetes.io/service-account-token`. Such a token doesn't expire, and
 deleting its Secret revokes it without affecting the account's other tokens. So the old and the new token are both
-valid while the meter's pods are replaced. See decision 99.
+valid while the meter's pods are replaced.
+
+A member whose credential stops working refuses its pods. The alternatives have these drawbacks:
+
+* Client certificates can't be revoked, and EKS doesn't sign them.
+* Tokens from the TokenRequest API expire, and platforms cap their lifetime. A member that was cut off or shut down
+  for longer couldn't return by itself.
+* A meter that renews its own token needs permission to issue tokens, so a thief could outlast every rotation.
+
+Administrators who need short-lived credentials supply their own kubeconfig, with the Helm value
+`hub.kubeconfigSecret`.
 """
 
 from typing import Final, NamedTuple

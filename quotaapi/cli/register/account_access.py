@@ -1,7 +1,7 @@
 """Builds the kubeconfig of a service account, for a server or a meter that runs outside the cluster.
 
 Its token comes from a Secret of the type `kubernetes.io/service-account-token`. Such a token doesn't expire, and
-deleting the Secret or the account revokes it. See decision 99.
+deleting the Secret or the account revokes it. `quotaapi.cli.join.tokens` explains the choice.
 """
 
 import asyncio

@@ -24,6 +24,9 @@ etcd doesn't count, because it couldn't serve then either.
 **An import is never backdated,** because its servers may have run for long after the export. The import says so in
 `SERVED`. A restored snapshot can't, and neither can a server whose etcd is full, so those can look like a night.
 If etcd is still full, a server starts without backdating: that explains the silence, and no leader can be elected.
+
+A lease for each server couldn't replace `SERVED`. It would show whether one is serving now, but not when the last one
+stopped.
 """
 
 import asyncio

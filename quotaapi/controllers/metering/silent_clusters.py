@@ -12,6 +12,11 @@ server waits too, because it doesn't know what came before. Every replica keeps 
 over as the leader needn't wait again.
 
 If no server was running when a cluster's time was up, `backdating` applies the rule instead.
+
+A bill that is too low can be corrected later, but a spent budget refuses and evicts pods at once. Automatic credits
+once the meter is back would therefore come too late, and would fill the store with Corrections. Releasing the claims
+would hand out the quota twice during a partition. The claims' state `Unknown` is derived from the heartbeat, because
+the meter would have to remove a stored mark again.
 """
 
 import asyncio

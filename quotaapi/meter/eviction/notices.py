@@ -30,6 +30,15 @@ those reads, and is then too late.
 
 **Kueue.** An evicted pod counts as a failure of its Job, but a pod that Kueue stops doesn't. So if a pod has a
 Workload, the evictor deactivates that instead. It only evicts the pod if Kueue hasn't acted within `KUEUE_SECONDS`.
+
+**Why no deadline is stored.** After a long outage or a restore of etcd, it could evict pods before anybody had a
+chance to grant more budget. On the pod itself, a tenant could also change it. The Event doesn't replace the copy in
+the claim: Events expire after an hour, tenants can write them, and a department admin may not read them. The copy
+also lets the server export the metric for the first notice. That metric names quotas and namespaces, which the
+meter's own metrics must not do, because they need no credentials.
+
+**Why the meter polls.** A watch of the quotas' status would deliver an event for every pod, and for every quota.
+Polling the usage report costs one request every ten seconds for each quota that evicts, and nothing for the others.
 """
 
 import math

@@ -5,7 +5,7 @@ All replicas share one Secret, which contains the certificate and a signing key.
 with this key, so every replica can verify a token that another replica has just put into the path.
 
 Tokens expire because they can leak: while the meter is unreachable, kube-apiserver shows the path to any user
-whose request fails (decision 61).
+whose request fails (docs/decisions.md, "The meter's webhook").
 """
 
 import hmac

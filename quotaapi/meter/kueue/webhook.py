@@ -1,7 +1,7 @@
 """The mutating webhook that deactivates a new Workload, before Kueue can preempt another team for it.
 
 The chart owns the webhook's configuration, so the meter can't put its own certificate and token there. Instead, the
-chart generates both, and stores them in a Secret that the meter reads (decision 76).
+chart generates both, and stores them in a Secret that the meter reads (docs/decisions.md, "Kueue").
 """
 
 import asyncio

@@ -13,6 +13,11 @@ write DeviceClasses. A ResourceClaim's own selectors are never interpreted, beca
 
 A request with `firstAvailable` gets only one of its alternatives. Limits have to assume the worst one, and that can be
 a different one for each metric, and for the cost.
+
+GPUs have one price list, in the Meter `pods`. With two lists, forgetting one would make GPUs free.
+
+The size of a slice is also in the attributes of ResourceSlices. But each driver has its own attributes, and a
+ResourceClaim has no devices yet when it is admitted. So administrators create a class for each profile.
 """
 
 from collections.abc import Callable, Mapping, Sequence

@@ -22,6 +22,13 @@ The meter can't count what is gone, so the deletion policy refuses such forgerie
 
 Before step 4 there is no such proof, but the ResourceClaim has to fit into a quota that its pod may have filled. So if
 the scheduler itself creates it, the webhook accepts the cover, and records the pod's uid with the API request.
+
+Only `system:kube-scheduler` is trusted for that. Trusting all service accounts in `kube-system` would include the
+controller that creates ResourceClaims from tenants' templates.
+
+The pod keeps the charge, because nobody knows at admission whether it will get a node with a device plugin. The meter
+has to read DeviceClasses, because nothing else says which of the pod's resources a new ResourceClaim is for. The
+scheduler also creates ResourceClaims for `deviceclass.resource.kubernetes.io/<class>`, which no pod is charged for.
 """
 
 from collections.abc import Mapping

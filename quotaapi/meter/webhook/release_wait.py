@@ -18,6 +18,9 @@ previous step has ended too, so the same rule lets the request wait for it, if t
 **A request is recorded as refused at most once.** While objects are ending, an attempt is *provisional*, which tells
 the server not to record a refusal. If there turns out to be nothing to wait for, an ordinary attempt follows at once.
 A request that fits therefore still costs a single write.
+
+Asking with a dry run first would need no provisional attempts, but would double the cost of admitting a pod in a busy
+cluster.
 """
 
 import asyncio

@@ -2,6 +2,15 @@
 
 Tenants control owner references and labels, so these never affect whether an object is admitted. If a value
 is too long or contains invalid characters, it is sanitized rather than refused.
+
+Workloads come from a fixed table of labels. Following owner references to the top would need permission to read every
+custom resource, and Airflow's pods have no owner at all. The table isn't configurable, because a Meter's
+`spec.labels` already groups by any other label.
+
+An owning pod is only looked up in the cache, because a read could delay or fail a review for the sake of a name. If
+the pod isn't cached yet, the controller corrects the claim when it arrives. A refusal in that moment is recorded
+under the pod's name. An object keeps its workload when its pod finishes, but if the meter first sees it after that,
+it is listed under the pod's name too.
 """
 
 import re

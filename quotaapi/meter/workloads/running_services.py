@@ -6,7 +6,7 @@ would take down the team's Deployments, or hang on their PodDisruptionBudgets.
 `apis.kubernetes.workloads.service_of` says what a service is. **A budget with `whenSpent: Deny` admits a service's new
 pod if the service has been running in the last half hour, with every type of device that the pod asks for.** Devices
 are compared because a web server could otherwise turn into a training run on GPUs. Nothing else is, so only limits
-bound a service, and a new LimitRange or sidecar doesn't stop it (decision 94). The same goes for resizing a pod.
+bound a service, and a new LimitRange or sidecar doesn't stop it. The same goes for resizing a pod.
 
 **ResourceClaims.** The devices in a pod's ResourceClaims count as the service's too. Another Meter watches those
 objects, and their events can come before or after the pod's. So they are filed under the pod's uid, and only linked to

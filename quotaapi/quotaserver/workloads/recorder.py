@@ -12,6 +12,16 @@ is only written at midnight. The others take turns, in rounds of a bounded size.
 
 **If all replicas crash,** the changes since the last checkpoint are lost, and their cost appears in the bill's
 remainder. A replica whose watch ends also starts again from the checkpoints, because etcd may have been restored.
+
+The bill has to name workloads that are long gone, without letting tenants' names slow down admission or fill etcd.
+The alternatives have these drawbacks:
+
+* Keeping the names in the ledger would be exact, but every pod would rewrite them all.
+* Adding up each replica's own requests fails because a pod can start on one replica and end on another. If the end
+  were lost in a crash, the pod would spend forever.
+* Counting only on the leader would make the other replicas' answers for today as old as the last checkpoint, and
+  every failover would lose data.
+* Sampling would have to read all running claims every few seconds to be accurate for short jobs.
 """
 
 import asyncio

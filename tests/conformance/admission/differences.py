@@ -49,7 +49,7 @@ _NAMED: Final = (
 )
 _NAMES: Final = tuple(f"/calls/{i}/request/name" for i in range(4))
 _AS_WRITTEN: Final = (
-    "a Shoot's spec has no defaults (decision 53), so the request has the fields that the recorded CRD filled in"
+    "a Shoot's spec has no defaults, so the request has the fields that the recorded CRD filled in"
 )
 _OWNERS: Final = tuple(
     f"{obj}/metadata/managedFields/git/Apply/fieldsV1/f:spec"

@@ -9,7 +9,7 @@ from typing import Final
 _COLUMNS: Final = "columns worth reading, described by the schema, not those of the recorded CRD"
 _QUOTED: Final = "a number is accepted as a quantity and stored as a string"
 _SPEC_STAYS: Final = "a quota keeps its spec: the scope is immutable, and accounting reads it"
-_NO_500: Final = "a client's mistake is a 400 or 422, not a 500: docs/decisions/0013"
+_NO_500: Final = "a client's mistake is a 400 or 422, not a 500: docs/decisions.md"
 _NO_NAMED_POST: Final = "a POST to an object's path is a 405, as for a ConfigMap, although a CRD accepts it"
 _FOLLOWS: Final = "the spec is still there, since merge-patch[7] was refused"
 

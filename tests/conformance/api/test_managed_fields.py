@@ -153,7 +153,7 @@ def replay(recorded: RecordedObjects, place: tuple[str, int], step: Request, ans
         assert refused.value.message == answer["body"]["message"]
         code = answer["status"]
         reason = answer["body"].get("reason")
-        if code == 500:  # docs/decisions/0013
+        if code == 500:  # docs/decisions.md
             code = 400
             reason = "BadRequest"
         assert (refused.value.code, refused.value.reason) == (code, reason)

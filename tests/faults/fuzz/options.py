@@ -1,7 +1,7 @@
 """Every option of every verb with every kind of value, and the expected status.
 
 The expectations are what kube-apiserver 1.36 does for custom resources, except for those under UNREADABLE and
-for a version that is not a number (docs/decisions/0013).
+for a version that is not a number (docs/decisions.md).
 """
 
 from collections.abc import Iterator, Mapping

@@ -8,6 +8,13 @@ holds only those buffers and one chunk for it. Compression adds another 256 KiB.
 A long response is written inside the filter chain, so the request still counts as in flight and the request
 timeout applies. Once a response has started, it can't be turned into an error, so a failure aborts the
 connection instead.
+
+The timeout also limits slow clients, as in kube-apiserver. If a list takes longer than 60 seconds, the client has to
+use `limit`, as kubectl and informers do, or gzip, which sends a tenth of the bytes.
+
+Each watch is a task that only takes more events once it has written the previous ones. Writing to all connections
+from one place would serve more watchers with the same CPU. But it needs aiohttp's internals, and a second path on
+which no event may be lost. More replicas are the simpler way to serve more watchers.
 """
 
 import asyncio

@@ -25,7 +25,7 @@ lists again. The stream ends without an error when it times out, when the server
 temporarily unavailable. The client then resumes from the last resourceVersion that it saw.
 
 *The final bookmark* also tells the client that etcd wasn't restored, so it is left out unless etcd confirms that. The
-stream ends cleanly either way (decision 111).
+stream ends cleanly either way (docs/decisions.md, "Meters list again").
 
 *WebSockets.* All of this also holds if the client asks for a WebSocket. Only the response object differs (see
 `websocket`). It adds a task that reads from the client, and answers its pings and its close frame.

@@ -2,6 +2,9 @@
 
 A namespace's spending goes to the deepest of its quotas, and among equals to the first by name. Before that, each quota
 with bindings takes what was spent under it. Such quotas can overlap too, so they only take what the others have left.
+
+A column that marks the child quotas wouldn't stop anyone from adding up an export, and unrelated quotas can overlap
+too.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

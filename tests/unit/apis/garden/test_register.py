@@ -70,7 +70,7 @@ def test_every_declared_field_says_what_it_is() -> None:
 
 
 def test_nothing_is_filled_in_or_rewritten_in_a_struct_that_preserves_unknown_fields() -> None:
-    """Terraform would fail, and replace the object on every apply: see decision 53."""
+    """Terraform would fail, and replace the object on every apply: see docs/decisions.md."""
     changed = {
         path
         for resource in RESOURCES
