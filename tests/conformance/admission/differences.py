@@ -48,9 +48,7 @@ _NAMED: Final = (
     "gives none in a deletecollection, and the old one after a webhook has renamed the object"
 )
 _NAMES: Final = tuple(f"/calls/{i}/request/name" for i in range(4))
-_AS_WRITTEN: Final = (
-    "a Shoot's spec has no defaults, so the request has the fields that the recorded CRD filled in"
-)
+_AS_WRITTEN: Final = "a Shoot's spec has no defaults, so the request has the fields that the recorded CRD filled in"
 _OWNERS: Final = tuple(
     f"{obj}/metadata/managedFields/git/Apply/fieldsV1/f:spec"
     for obj in ("/body", "/stored/0", "/calls/0/request/object", "/calls/1/request/object")
