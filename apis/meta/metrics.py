@@ -29,7 +29,7 @@ REQUEST_SECONDS: Final = (
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 DECLARED: Final[dict[str, "Declaration"]] = {}
-"""The metrics that all imported modules have declared, by name. docs/reference/metrics.md is generated from them."""
+"""The metrics that all imported modules have declared, by name. The site's tables are generated from them."""
 
 disable_created_metrics()  # type: ignore[no-untyped-call]
 

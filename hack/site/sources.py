@@ -9,6 +9,7 @@ paths and line numbers, and differ in these ways:
   that isn't listed there.
 * The pages of the kinds and commands are generated below fields.md and commands.md. A clone doesn't have them, so a
   link names one in its title: `[its fields](fields.md "Quota")`.
+* The tables of the metrics are generated at the end of metrics.md.
 """
 
 import posixpath
@@ -22,6 +23,7 @@ from typing import Final
 from apis.garden.v1beta1.register import API_GROUP
 from hack.site.commands import command_pages
 from hack.site.fields import kind_pages
+from hack.site.metrics import metric_tables
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 
@@ -30,6 +32,7 @@ _PICTURES: Final = ("docs/**/*.svg", "docs/**/*.webp")
 _LINK: Final = re.compile(r"\[(?P<text>[^\[\]]*)\]\((?P<path>[\w./-]+)(?P<rest>[# ][^)]*|)\)")
 _FIELDS: Final = "docs/reference/fields.md"
 _COMMANDS: Final = "docs/reference/commands.md"
+_METRICS: Final = "docs/reference/metrics.md"
 _NOT_SEARCHED: Final = "---\nnosearch: true\n---\n"
 
 
@@ -41,6 +44,7 @@ def write_sources(root: Path, output: Path, source_url: str) -> None:
         children = {_generated_path(parent, title): text for title, text in generated.items()}
         originals[parent] += _toctree([f"/{name}" for name in children], ":titlesonly:")
         originals |= children
+    originals[_METRICS] += metric_tables()
     included = {*originals, *pictures}
     pages = {
         _site_path(name): _with_site_links(root, name, text, included, source_url) for name, text in originals.items()

@@ -13,10 +13,12 @@ from urllib.parse import quote
 import pytest
 
 from apis.garden.v1beta1.register import API_GROUP, QUOTA
+from apis.meta.metrics import DECLARED
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import Integer, ListOf, Struct
 from hack.site import sources
 from hack.site.markup import prose
+from hack.site.metrics import declarations
 from hack.site.sources import ROOT, write_sources
 from quotaapi.cli.doctor import command as doctor
 from quotaapi.cli.parser import CommandParser
@@ -61,7 +63,7 @@ def search(site: Path, browser: Browser, query: str) -> list[str]:
 )
 def test_a_link_leads_to_the_site_or_the_repository(link: str, source_url: str, expected: str, tmp_path: Path) -> None:
     docs = tmp_path / "docs"
-    pages = ("README.md", "model/README.md", "reference/fields.md", "reference/commands.md")
+    pages = ("README.md", "model/README.md", "reference/fields.md", "reference/commands.md", "reference/metrics.md")
     for name in ("README.md", "main.py", *(f"docs/{page}" for page in pages)):
         (tmp_path / name).parent.mkdir(exist_ok=True)
         (tmp_path / name).write_text("# Title\n\nText.\n")
@@ -95,6 +97,17 @@ def test_a_new_flag_appears_without_an_edit_to_the_docs(tmp_path: Path, monkeypa
 
     page = (tmp_path / "docs/reference" / "commands/quotaapi-doctor.md").read_text()
     assert "`--seats N`\n: The number of seats (default 17)." in page
+
+
+def test_a_new_metric_appears_without_an_edit_to_the_docs(tmp_path: Path, monkeypatch) -> None:
+    seats = replace(declarations()[0], name="quotaapi_seats", text="The number of seats.")
+    monkeypatch.setitem(DECLARED, seats.name, seats)
+
+    write_sources(ROOT, tmp_path, "")
+
+    page = (tmp_path / "docs/reference/metrics.md").read_text()
+    assert "| `quotaapi_seats` | The number of seats. |" in page
+    assert sorted(re.findall(r"^\| `(\w+)`", page, re.MULTILINE)) == sorted(DECLARED)
 
 
 def test_a_description_is_not_mistaken_for_markup() -> None:

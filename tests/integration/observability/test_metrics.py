@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from hack.metrics_page import METER_PREFIX, declarations
+from hack.site.metrics import METER_PREFIX, declarations
 from tests.helpers.clients.api import path_of
 from tests.helpers.monitoring.metrics import total
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot

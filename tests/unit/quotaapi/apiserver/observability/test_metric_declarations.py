@@ -1,15 +1,11 @@
-"""Metrics are documented, follow Prometheus' conventions, and are spelled as in kube-apiserver."""
+"""Metrics follow Prometheus' conventions, and are spelled as in kube-apiserver."""
 
 import pytest
 from prometheus_client import REGISTRY
 
 from apis.meta import metrics
 from apis.meta.metrics import exposition
-from hack.metrics_page import PATH, declarations, page
-
-
-def test_the_reference_lists_the_declared_metrics() -> None:
-    assert PATH.read_text() == page(), "run `.venv/bin/python -m hack.metrics_page`"
+from hack.site.metrics import declarations
 
 
 def test_a_name_cannot_be_declared_twice() -> None:
