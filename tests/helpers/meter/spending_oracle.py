@@ -85,6 +85,8 @@ class _Day:
     exact: Amounts = field(default_factory=dict)
     quantities: dict[Item, Fraction] = field(default_factory=lambda: defaultdict(Fraction))
     is_pinned: bool = False
+    always_bound_to: frozenset[str] | None = None
+    """The quotas with bindings that covered everything that ran in a namespace, or None if nothing has run."""
 
     @property
     def spent(self) -> Amounts:
@@ -114,6 +116,8 @@ class SpendingOracle:
         self.corrections: list[_Correction] = []
         self._rates: dict[Account, Amounts] = {}
         self._items: dict[Account, list[tuple[Item, Fraction]]] = defaultdict(list)
+        self._bindings: dict[Account, list[frozenset[str]]] = defaultdict(list)
+        """For each workload that runs in a namespace, the quotas that apply to it through its binding."""
         self._budgets: dict[tuple[Quota, str, date], Amounts] = defaultdict(dict)
         """The spending that counts against each budget, keyed by quota, namespace and first day of the period."""
 
@@ -129,12 +133,16 @@ class SpendingOracle:
                 self.owners[account] = Owners(_remaining(owners.quotas, selectors), owners.labels)
         self._rates = defaultdict(dict)
         self._items.clear()
+        self._bindings.clear()
         for workload in cluster.workloads:
             namespace = workload["metadata"]["namespace"]
             rate = rate_of(workload, cluster.profile)
             add(self._rates[Account(namespace)], rate)
             self._items[Account(namespace)] += _items_of(workload, cluster)
-            for quota in _bound_quotas(workload, cluster):
+            bound = list(_bound_quotas(workload, cluster))
+            if "objectRef" not in workload["spec"] or workload["status"].get("running"):
+                self._bindings[Account(namespace)].append(frozenset(quota.name for quota in bound))
+            for quota in bound:
                 self.owners[Account(namespace, quota.name)] = Owners(frozenset([quota]), {})
                 add(self._rates[Account(namespace, quota.name)], rate)
         for (account, day), stored in self.days.items():
@@ -152,6 +160,8 @@ class SpendingOracle:
                 add(day.exact, spent)
                 for item, quantity in self._items[account]:
                     day.quantities[item] += quantity * hours
+                for names in self._bindings[account]:
+                    day.always_bound_to = names if day.always_bound_to is None else day.always_bound_to & names
                 self._count_against_budgets(self.owners[account], account.namespace, today, spent)
             self.now = end
 
@@ -216,7 +226,7 @@ class SpendingOracle:
         return {
             (Row(account.namespace, day), item): round_down(quantity, 10**9)
             for (account, day), found in self.days.items()
-            if not quota or any(owner.name == quota for owner in found.owners.quotas)
+            if not quota or quota in {*(owner.name for owner in found.owners.quotas), *(found.always_bound_to or ())}
             for item, quantity in found.quantities.items()
         }
 
