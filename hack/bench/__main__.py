@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-from hack.bench import fleet, idle_tabs, servers, trial, workloads
+from hack.bench import costly, fleet, idle_tabs, servers, trial, workloads
 from hack.bench.claims import ClaimComparison, ClaimScale
 from hack.bench.cluster import Installation
 from hack.bench.company import Company
@@ -34,7 +34,7 @@ _ROOT = Path(__file__).resolve().parents[2]
 
 def main() -> None:
     options = _parser().parse_args()
-    without_wrk = options.history or options.tabs or options.fleet or options.events or options.trial
+    without_wrk = options.history or options.tabs or options.fleet or options.events or options.trial or options.costly
     if not without_wrk and shutil.which("wrk") is None:
         raise BenchError("wrk is not installed (Debian: apt-get install wrk)")
     # Every watcher needs a file descriptor, here and in the servers, which inherit the limit.
@@ -59,6 +59,8 @@ def _tables(options: argparse.Namespace, running: ExitStack) -> Iterator[Table]:
     if options.trial:
         return trial.tables(_ROOT, options.against, options.trial, options.rounds, only=options.views)
     company = Company(options.namespaces, options.quotas, options.claims_per_namespace)
+    if options.costly:
+        return costly.tables(_ROOT, company, options.rounds)
     if options.tabs:
         return idle_tabs.tables(_ROOT, options.against, company, options.tabs, options.rounds)
     if options.history:
@@ -176,6 +178,7 @@ def _add_benchmarks(parser: argparse.ArgumentParser) -> None:
         metavar="N",
         help="measure the views and commands of a trial program instead, for each number N of projects with ten Shoots",
     )
+    add("--costly", action="store_true", help="measure new connections and a costly dry run instead")
     add("--fleet", type=int, metavar="N", help="measure the hub of N clusters instead")
     add(
         "--history",
@@ -204,7 +207,7 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
         "--namespaces",
         type=int,
         default=2000,
-        help="with --claims, --events, --history or --tabs: the number of namespaces (default %(default)s)",
+        help="with --claims, --costly, --events, --history or --tabs: the number of namespaces (default %(default)s)",
     )
     add(
         "--deployment",
@@ -230,7 +233,13 @@ def _add_sizes(parser: argparse.ArgumentParser) -> None:
         metavar="VIEW",
         help="with --history or --trial: only these, such as /bill or 'top -A'",
     )
-    add("--claims-per-namespace", type=int, default=1, metavar="N", help="with --history (default %(default)s)")
+    add(
+        "--claims-per-namespace",
+        type=int,
+        default=1,
+        metavar="N",
+        help="with --history or --tabs (default %(default)s)",
+    )
 
 
 def _add_event_options(parser: argparse.ArgumentParser) -> None:
@@ -246,7 +255,7 @@ def _environment(options: argparse.Namespace) -> str:
     versions = [_describe(_ROOT)]
     if options.against:
         versions.append(f"other checkout: {_describe(options.against)}")
-    if not (options.claims or options.fleet):
+    if not (options.claims or options.costly or options.fleet):
         versions.append(_first_line(str(servers.kube_apiserver_binary()), "--version"))
     versions.append(_first_line(servers.etcd_binary(), "--version").replace(" Version:", ""))
     cores = len(os.sched_getaffinity(0))
