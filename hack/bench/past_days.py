@@ -11,13 +11,15 @@ from itertools import groupby
 from admission.quota.history.spending_history import add_days
 from admission.quota.model.books import Day, Owners, OwningQuota
 from admission.quota.model.line_items import LineItem
-from apis.garden.storage_keys import account_index_prefix
+from apis.garden.storage_keys import account_index_prefix, workloads_key
+from apis.garden.v1beta1.reports.bill import WORKLOAD_DAYS
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.types.quantity import nanos_of
 from apis.meta.types.units import NanoHours
 from hack.bench import etcd_keys
 from hack.bench.company import POD, Company, TeamNamespace
 from hack.bench.servers import Etcd
+from quotaapi.quotaserver.workloads.records import DayWorkloads
 from storage.etcd import records
 
 _RECORDS_PER_TXN = 900
@@ -38,6 +40,8 @@ _ITEMS = (
 )
 """The line items of each day. Their sums have a realistic size, but don't follow from the prices."""
 
+_WORKLOADS = 5
+
 _Pair = tuple[str, bytes]
 
 
@@ -46,8 +50,20 @@ def store(etcd: Etcd, company: Company, uids: Mapping[str, str], today: date, da
 
     `uids` maps each quota's `namespace/name` to its UID.
     """
-    dates = [today - timedelta(age) for age in range(days, 0, -1)]
-    for batch in _batches(_records(company, uids, dates)):
+    _put(etcd, _records(company, uids, _dates(today, days)))
+
+
+def store_workloads(etcd: Etcd, company: Company, today: date, days: int) -> None:
+    """Stores each namespace's workloads for as many of the last `days` days as the bill keeps them."""
+    _put(etcd, _workloads(company, _dates(today, min(days, WORKLOAD_DAYS))))
+
+
+def _dates(today: date, days: int) -> list[date]:
+    return [today - timedelta(age) for age in range(days, 0, -1)]
+
+
+def _put(etcd: Etcd, pairs: Iterable[_Pair]) -> None:
+    for batch in _batches(pairs):
         txn_id = secrets.token_hex(8).encode()
         puts = []
         for position, (key, body) in enumerate(batch):
@@ -88,6 +104,16 @@ def _records(company: Company, uids: Mapping[str, str], dates: list[date]) -> It
             yield from add_days(lambda _key: None, workspace.namespace, days).items()
             for quota in owners.quotas:
                 yield account_index_prefix(month, quota.name) + workspace.namespace, b"{}"
+
+
+def _workloads(company: Company, dates: list[date]) -> Iterator[_Pair]:
+    share = nanos_of(POD["cost"]) * 24 * company.claims_per_namespace // _WORKLOADS
+    for number, workspace in enumerate(company.team_namespaces()):
+        spent = {f"Deployment/app-{number}-{rank}": NanoHours(share - rank) for rank in range(_WORKLOADS)}
+        # A namespace's uid is its name, as in `workloads.old_namespace`.
+        record = DayWorkloads(workspace.namespace, {"workload": spent}).encode()
+        for when in dates:
+            yield workloads_key(when, workspace.namespace), record
 
 
 def _owners(workspace: TeamNamespace, uids: Mapping[str, str]) -> Owners:

@@ -95,6 +95,7 @@ class SizeAndAge:
         uids = {f"{metadata['namespace']}/{metadata['name']}": metadata["uid"] for metadata in every_metadata}
         with site.stopped():
             past_days.store(site.etcd, site.company, uids, self._today, self._days)
+            past_days.store_workloads(site.etcd, site.company, self._today, self._days)
             site.defragment()
 
     def _background_work(self, site: CompanySite) -> dict[str, list[float]]:
