@@ -34,7 +34,9 @@ def _administrators_links(path: str, page: str) -> Iterator[str]:
 
 def _views(person: Person, month: str) -> list[str]:
     """Returns the pages from which a user's links are followed, and their commands."""
-    pages = [f"/bill?month={month}", "/search?q=team-0"]
+    # The links only lead to the groupings of the current month, which may have just begun.
+    bills = [f"/bill?month={month}{grouping}" for grouping in ("", "&by=item", "&by=workload")]
+    pages = [*bills, "/search?q=team-0"]
     place = f"-n {person.home}" if person.home else "-A"
     commands = [f"{command} {place}" for command in (f"report --month={month}", *_COMMANDS)]
     if person.home:
