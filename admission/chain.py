@@ -57,7 +57,7 @@ class Chain:
     validating: Sequence[ValidatingPlugin] = ()
     before_delete: Sequence[DeletePlugin] = ()
     on_refusal: OnRefusal | None = None
-    _steps: dict[tuple[str, str, str], "_Step"] = field(default_factory=dict, init=False, repr=False)
+    _steps: dict[tuple[str, str, str], _Step] = field(default_factory=dict, init=False, repr=False)
 
     async def mutate(self, attributes: Attributes) -> None:
         """Runs the mutating plugins, which change `attributes.obj` in place.
@@ -84,7 +84,7 @@ class Chain:
             step = self._step("validate", attributes, plugins, [plugin.validate for plugin in plugins])
         await step.run(attributes)
 
-    def _step(self, kind: str, attributes: Attributes, plugins: Sequence[object], runs: Sequence[_Run]) -> "_Step":
+    def _step(self, kind: str, attributes: Attributes, plugins: Sequence[object], runs: Sequence[_Run]) -> _Step:
         resource = attributes.resource
         operation = attributes.operation
         concerned = [

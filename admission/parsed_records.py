@@ -1,20 +1,18 @@
 """Caches of parsed records. They are meant for records that many requests read, such as CloudProfiles."""
 
 from collections.abc import Callable
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from cachetools import LRUCache
 
 from apis.meta.storage.record import Record
 from apis.meta.values import Object
 
-T = TypeVar("T")
-
 MAX_BODY_BYTES: Final = 16 * 1024 * 1024
 """The maximum total size of the record bodies in one cache. Outdated entries count too, until they are evicted."""
 
 
-def bounded_cache(entries: int, bytes_of: Callable[[T], int]) -> LRUCache[Any, T]:
+def bounded_cache[T](entries: int, bytes_of: Callable[[T], int]) -> LRUCache[Any, T]:
     """Returns an LRU cache that is limited to `entries` values and to MAX_BODY_BYTES in total.
 
     A value that is larger than MAX_BODY_BYTES is still cached, but evicts all others.
@@ -23,7 +21,7 @@ def bounded_cache(entries: int, bytes_of: Callable[[T], int]) -> LRUCache[Any, T
     return LRUCache(MAX_BODY_BYTES, lambda value: min(max(bytes_of(value), least), MAX_BODY_BYTES))
 
 
-class ParsedRecords(Generic[T]):
+class ParsedRecords[T]:
     """Caches the result of `parse` for at most `size` recently used records.
 
     The cache key is the record's body. A resourceVersion would not be safe, because it can refer to different

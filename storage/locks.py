@@ -21,12 +21,9 @@ import asyncio
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
-from typing import Generic, TypeVar
-
-Ticket = TypeVar("Ticket")
 
 
-class LockTable(Generic[Ticket]):
+class LockTable[Ticket]:
     """Tracks which keys are locked and who is waiting for them, independently of asyncio.
 
     A ticket is an opaque value that identifies a waiter. The table maintains these invariants:
@@ -121,7 +118,7 @@ Waiter = asyncio.Future[None]
 class BatchLock:
     """The keys that one call of `Locks.try_lock` has locked."""
 
-    def __init__(self, locks: "Locks", exclusive: Collection[str], shared: Collection[str]) -> None:
+    def __init__(self, locks: Locks, exclusive: Collection[str], shared: Collection[str]) -> None:
         self._locks: Locks | None = locks
         self._exclusive = exclusive
         self._shared = shared

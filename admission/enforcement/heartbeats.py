@@ -102,7 +102,7 @@ class Heartbeat(NamedTuple):
     cluster_uid: str = ""
 
     @staticmethod
-    def of_record(record: Record) -> "Heartbeat":
+    def of_record(record: Record) -> Heartbeat:
         return _decode(record.body)
 
     def encode(self) -> bytes:
@@ -144,7 +144,7 @@ class Heartbeat(NamedTuple):
             if now - since > TIMEOUT
         ]
 
-    def after(self, progress: Progress, now: datetime) -> "Heartbeat":
+    def after(self, progress: Progress, now: datetime) -> Heartbeat:
         """Returns the record after another heartbeat. The caller must store the gaps that it no longer has."""
         delays = progress.delays
         if self.restriction and delays.keys() - self.restriction:

@@ -113,7 +113,7 @@ def _pod_resources(frame: Frame, spec: dict[str, Any]) -> dict[str, QuantityValu
             frame.charge(100 + 60 * sum(map(len, (owner.get("resources") or {}).values())))
         frame.charge(len(spec) + 60 * len(spec.get("overhead") or ()))
         usage = pod_resources(with_default_requests(spec), {})
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         # The schema of a custom resource may allow anything here.
         raise ValueError(f"{_NEEDS_POD_SPEC}, in which `containers` is a list of objects") from None
     return {metric: QuantityValue(nanos) for metric, nanos in usage.items()}

@@ -12,14 +12,13 @@ that a client can choose freely.
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 from prometheus_client import Counter, Gauge, Histogram, Metric, disable_created_metrics, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
 Stability = Literal["ALPHA", "BETA", "STABLE"]
 Labels = tuple[str, ...]
-L = TypeVar("L", bound=Labels)
 
 REQUEST_SECONDS: Final = (
     0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
@@ -28,7 +27,7 @@ REQUEST_SECONDS: Final = (
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
-DECLARED: Final[dict[str, "Declaration"]] = {}
+DECLARED: Final[dict[str, Declaration]] = {}
 """The metrics that all imported modules have declared, by name. The site's tables are generated from them."""
 
 disable_created_metrics()  # type: ignore[no-untyped-call]
@@ -56,7 +55,7 @@ class Declaration:
         """Returns this metric with a single unlabelled value, for a collector to yield."""
         return self.by({(): value})
 
-    def by(self, values: Mapping[L, float]) -> Metric:
+    def by[L: Labels](self, values: Mapping[L, float]) -> Metric:
         """Returns this metric with one series for each tuple of label values, for a collector to yield."""
         family_type = CounterMetricFamily if self.type == "counter" else GaugeMetricFamily
         family = family_type(self.name, self.help, labels=self.labels)

@@ -15,7 +15,6 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import TypeVar
 
 from hack.bench import clients, etcd_keys, past_days, servers
 from hack.bench.cluster import wait
@@ -33,8 +32,6 @@ _SERVER_FLAGS = (_NO_HURRY, "--currency=EUR", _NO_RESYNC, f"--admission-timeout=
 _QUIET_SECONDS = 1.5
 _QUIET_CORES = 0.03
 _RESYNC_SECONDS = 5
-
-_ClusterT = TypeVar("_ClusterT", bound=RegisteredCluster)
 
 
 class Site:
@@ -141,7 +138,7 @@ class Site:
         self._record("verify", usage.ru_utime + usage.ru_stime, self.etcd.cpu_seconds() - etcd_before)
         self.verify_peak_mb = usage.ru_maxrss * 1024 / 1e6
 
-    def join(self, kind: type[_ClusterT]) -> _ClusterT:
+    def join[ClusterT: RegisteredCluster](self, kind: type[ClusterT]) -> ClusterT:
         """Puts the server behind a new kube-apiserver with the same namespaces from now on."""
         with self.stopped():
             cluster = kind(self._checkout, self._namespaces, self.etcd, self._running)

@@ -115,7 +115,7 @@ class Listener:
         for _ in range(_ACCEPTED_AT_ONCE):
             try:
                 accepted, _address = port.accept()
-            except (BlockingIOError, ConnectionAbortedError):
+            except BlockingIOError, ConnectionAbortedError:
                 return
             except OSError as error:  # Usually, the process is out of file descriptors.
                 self._warn("connections cannot be accepted: %s", str(error))
@@ -234,7 +234,7 @@ def _report_failed_handshakes(context: ssl.SSLContext, report: Callable[[ssl.SSL
         def do_handshake(self) -> None:
             try:
                 super().do_handshake()
-            except (ssl.SSLWantReadError, ssl.SSLWantWriteError):
+            except ssl.SSLWantReadError, ssl.SSLWantWriteError:
                 raise
             except ssl.SSLError as error:
                 report(error)

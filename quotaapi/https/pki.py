@@ -123,7 +123,7 @@ def needs_renewal(cert: x509.Certificate, now: datetime) -> bool:
 def is_issued_by(cert: x509.Certificate, authority: x509.Certificate) -> bool:
     try:
         cert.verify_directly_issued_by(authority)
-    except (InvalidSignature, ValueError, TypeError):
+    except InvalidSignature, ValueError, TypeError:
         return False
     return True
 

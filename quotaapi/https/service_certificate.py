@@ -58,7 +58,7 @@ def is_usable(certificate: ServiceCertificate, names: Sequence[str], now: dateti
         key = serialization.load_pem_private_key(certificate.key, None)
         authorities = x509.load_pem_x509_certificates(certificate.ca_bundle)
         found = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (ValueError, TypeError, UnsupportedAlgorithm, x509.ExtensionNotFound):
+    except ValueError, TypeError, UnsupportedAlgorithm, x509.ExtensionNotFound:
         return False
     return (
         key.public_key() == leaf.public_key()
@@ -76,7 +76,7 @@ def names_of(certificate: ServiceCertificate) -> Sequence[str]:
     try:
         leaf = x509.load_pem_x509_certificate(certificate.cert)
         found = leaf.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
-    except (ValueError, x509.ExtensionNotFound):
+    except ValueError, x509.ExtensionNotFound:
         return ()
     return [str(name.value) for name in found if isinstance(name, x509.DNSName | x509.IPAddress)]
 

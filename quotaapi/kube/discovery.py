@@ -12,7 +12,7 @@ GroupResources = dict[str, list[Object]]
 """The APIResources of an API group, keyed by version. Subresources are omitted."""
 
 
-async def discover_group(client: "KubeClient", group: str) -> GroupResources:
+async def discover_group(client: KubeClient, group: str) -> GroupResources:
     """Returns the resources that an API group serves. Pass "" for the core group. Raises KubeError on failure."""
     versions = ["v1"]
     if group:

@@ -98,7 +98,7 @@ class EventRecorder:
 
     def __init__(
         self,
-        client: "KubeClient",
+        client: KubeClient,
         clock: Callable[[], datetime],
         *,
         monotonic: Callable[[], float],

@@ -7,7 +7,7 @@ position with a page of one object.
 """
 
 from collections.abc import AsyncGenerator, Callable, Mapping
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -17,7 +17,6 @@ from quotaapi.kube.kube_api import KubeResponse
 if TYPE_CHECKING:  # A stand-alone server does not load the `kubernetes` library.
     from quotaapi.kube.api_client import KubeClient
 
-T = TypeVar("T")
 
 FIRST_PAGE_OBJECTS: Final = 16
 MAX_PAGE_OBJECTS: Final = 500
@@ -39,8 +38,8 @@ class Progress(NamedTuple):
     is_complete: bool
 
 
-async def list_all(
-    client: "KubeClient", path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
+async def list_all[T](
+    client: KubeClient, path: str, selection: Mapping[str, str], reduce: Callable[[Object], T]
 ) -> tuple[list[T], str]:
     """Lists a collection, and calls `reduce` on each object.
 
@@ -53,8 +52,8 @@ async def list_all(
 
 
 async def list_pages(
-    client: "KubeClient", path: str, selection: Mapping[str, str], visit: Callable[[Object], None]
-) -> AsyncGenerator[Progress, None]:
+    client: KubeClient, path: str, selection: Mapping[str, str], visit: Callable[[Object], None]
+) -> AsyncGenerator[Progress]:
     """Lists a collection, calls `visit` on each object, and yields after each page. Raises KubeError."""
     query = dict(selection)
     limit = FIRST_PAGE_OBJECTS

@@ -20,7 +20,7 @@ class ClusterResourceQuotas:
     function returns an error message if other requests to kube-apiserver are failing.
     """
 
-    def __init__(self, quotas: "ClusterCollection", cluster_fault: Callable[[], str]) -> None:
+    def __init__(self, quotas: ClusterCollection, cluster_fault: Callable[[], str]) -> None:
         self.informer = quotas
         self._cluster_fault = cluster_fault
 

@@ -44,7 +44,7 @@ class _ParsedQuota:
     metrics: QuotaMetrics
 
     @classmethod
-    def of_record(cls, record: Record) -> "_ParsedQuota":
+    def of_record(cls, record: Record) -> _ParsedQuota:
         obj = record.object()
         view = quota_view(record.key, obj)
         return cls(

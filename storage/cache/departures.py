@@ -42,7 +42,7 @@ class Departures:
         self._departures.append(_Departure(event.resource_version, event.record.key, indexed))
         self._trim()
 
-    def prepend(self, earlier: "Departures") -> None:
+    def prepend(self, earlier: Departures) -> None:
         """Lowers the floor by adding earlier departures, which must be complete up to the current floor."""
         if earlier.floor < self.floor:
             missing = [departure for departure in earlier._departures if departure.version <= self.floor]

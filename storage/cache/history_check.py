@@ -38,7 +38,7 @@ class HistoryCheck:
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 is_confirmed = await self._reads.read()
-        except (StorageError, TransactionError, TimeoutError):
+        except StorageError, TransactionError, TimeoutError:
             return False
         # During a reload, the backend already checks the new history, while the cache still has the old one.
         return is_confirmed and not self._reflector.is_reloading

@@ -82,7 +82,7 @@ class PastLists:
     def _is_current(self, prefix: str, store: ResourceStore) -> bool:
         return self._reflector.synced and not self._reflector.is_reloading and self._cache.store(prefix) is store
 
-    async def _collect(self, scan: "_Scan", options: ListOptions, revision: int) -> list[Record] | None:
+    async def _collect(self, scan: _Scan, options: ListOptions, revision: int) -> list[Record] | None:
         """Returns the page's records, and more if there is another page. Returns None if departures are missing."""
         records: list[Record] = []
         while not scan.is_finished and not 0 < options.limit < len(records):

@@ -127,7 +127,7 @@ def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:
     line, newline, _ = value[:4096].partition(b"\n")
     try:
         version = wire.decode(line).get("v") if newline else None
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         version = None
     if version not in (None, FORMAT):
         what = f"is stored in format {version!r}, which this server does not know"

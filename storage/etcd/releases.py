@@ -65,7 +65,7 @@ async def check_external_release(client: Client) -> None:
     while True:
         try:
             status = await client.read("/maintenance/status", b"{}")
-        except (TransactionError, StorageError):  # the health check reports this
+        except TransactionError, StorageError:  # the health check reports this
             await asyncio.sleep(_RETRY_SECONDS)
         else:
             version = parse_version(status.get("version", ""))
@@ -141,7 +141,7 @@ def _probe(path: Path) -> Binary:
         output = subprocess.check_output(  # noqa: S603 -- a program that the operator installed
             [path, "--version"], stderr=subprocess.DEVNULL, timeout=_VERSION_SECONDS
         )
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return Binary(path, ())
     return Binary(path, parse_version(output.decode(errors="replace")))
 

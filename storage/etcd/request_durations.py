@@ -3,15 +3,12 @@
 import time
 from collections.abc import Awaitable, Iterable
 from functools import lru_cache
-from typing import TypeVar
 
 from prometheus_client import Counter, Histogram
 
 from apis.meta import metrics
 from apis.meta.storage.keys import group_resource_of
 from apis.meta.storage.transaction import Put, Transaction
-
-T = TypeVar("T")
 
 _REQUESTS = metrics.counter(
     "etcd_requests_total",
@@ -26,7 +23,7 @@ _DURATION = metrics.histogram(
 )
 
 
-async def timed(operation: str, keys: Iterable[str], reading: Awaitable[T]) -> T:
+async def timed[T](operation: str, keys: Iterable[str], reading: Awaitable[T]) -> T:
     """Awaits an etcd read, and records its duration once for each key or prefix in `keys`."""
     started = time.monotonic()
     try:

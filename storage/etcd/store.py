@@ -204,7 +204,7 @@ class EtcdStore:
         newest = self.newest_revision
         try:
             answer = await timed("get", (STORE_ID_KEY,), self._get(STORE_ID_KEY))
-        except (Unavailable, asyncio.CancelledError):  # A caller's timeout cancels the read.
+        except Unavailable, asyncio.CancelledError:  # A caller's timeout cancels the read.
             self.id_check.doubt()
             raise
         revision = self.observe(answer)
@@ -273,7 +273,7 @@ class EtcdStore:
             raise Unavailable(str(error)) from error
         return True
 
-    async def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]], None]:
+    async def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]]]:
         await self.restores.check_resume(after_revision, self._write_id_at)
         self._last_delivered = 0
         async with aclosing(self.raw_events(after_revision)) as revisions:
@@ -300,7 +300,7 @@ class EtcdStore:
 
     async def history(
         self, after_revision: int, until_revision: int
-    ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
+    ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]]]:
         if self._last_delivered <= until_revision:
             # No later event under the prefix is known. If only other tenants have written since, the watch
             # would never report reaching `until_revision`, so cause an event. A full etcd refuses this write,
@@ -339,7 +339,7 @@ class EtcdStore:
         except FutureRevision:
             return b""
 
-    async def raw_events(self, after_revision: int, *, previous: bool = False) -> AsyncGenerator[RawRevision, None]:
+    async def raw_events(self, after_revision: int, *, previous: bool = False) -> AsyncGenerator[RawRevision]:
         """Like `events`, but yields the events undecoded.
 
         If `previous` is set, each event includes the key's previous value.

@@ -46,7 +46,7 @@ class Informer:
                 if not self.version:
                     await self._list(session)
                 await self._watch(session)
-            except (OSError, TimeoutError, aiohttp.ClientError):
+            except OSError, TimeoutError, aiohttp.ClientError:
                 await asyncio.sleep(0.1 * self._rng.random())
             self.resumed += 1
 
@@ -136,7 +136,7 @@ async def watch_briefly(session: aiohttp.ClientSession, rng: random.Random) -> N
                 assert answer.status == 200, answer
                 async for _ in answer.content.iter_any():
                     await asyncio.sleep(pause)
-        except (OSError, TimeoutError, aiohttp.ClientError):
+        except OSError, TimeoutError, aiohttp.ClientError:
             pass
 
 

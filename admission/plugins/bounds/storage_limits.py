@@ -85,7 +85,7 @@ class Space(NamedTuple):
     shared: int
 
     @classmethod
-    def named(cls, name: str, max_objects: int) -> "Space":
+    def named(cls, name: str, max_objects: int) -> Space:
         """Returns the sizes for a result of `Resource.space`."""
         if name == SHOOTS_SPACE:
             return cls(max_objects * _SHOOTS_GUARANTEED_BYTES_PER_OBJECT, max_objects * _SHOOTS_SHARED_BYTES_PER_OBJECT)

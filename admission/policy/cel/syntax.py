@@ -60,7 +60,7 @@ class Expr:
 
     kind: str
     value: Any = None
-    operands: tuple["Expr", ...] = ()
+    operands: tuple[Expr, ...] = ()
 
     def dotted_name(self) -> str:
         """Returns the name if the expression has the form `a.b.c`, and otherwise an empty string."""

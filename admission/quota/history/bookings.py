@@ -40,7 +40,7 @@ class AccountEntry:
         return {"spent": encode_amounts(self.spent), **self.owners.encode()}
 
     @classmethod
-    def decode(cls, stored: Mapping[str, Any]) -> "AccountEntry":
+    def decode(cls, stored: Mapping[str, Any]) -> AccountEntry:
         return cls(decode_amounts(stored["spent"], NanoHours), Owners.decode(stored))
 
 
@@ -72,7 +72,7 @@ class BudgetEntry:
         return {"uid": self.uid, "periods": periods}
 
     @classmethod
-    def decode(cls, stored: Mapping[str, Any]) -> "BudgetEntry":
+    def decode(cls, stored: Mapping[str, Any]) -> BudgetEntry:
         periods = stored["periods"].items()
         return cls(stored["uid"], {Period(name): decode_amounts(spent, NanoMillis) for name, spent in periods})
 
@@ -93,7 +93,7 @@ class Booking:
     budgets: Mapping[str, BudgetEntry]
     shares: tuple[Entries, ...] = ()
 
-    def reversed(self) -> "Booking":
+    def reversed(self) -> Booking:
         """Returns a booking with the opposite amounts."""
         shares = tuple(map(_reversed, self.shares))
         budgets = {
@@ -113,7 +113,7 @@ class Booking:
         }
 
     @classmethod
-    def of_record(cls, correction: Record) -> "Booking":
+    def of_record(cls, correction: Record) -> Booking:
         if (stored := correction.header.booking) is None:
             raise InconsistentRecord(f"a Correction has no booking: {correction.key}")
         return cls(
@@ -141,7 +141,7 @@ class CorrectedMonth:
         nothing: Amounts = {}
         return reduce(added, (spent for text, spent in by_date.items() if text.startswith(when)), nothing)
 
-    def including(self, correction: Object, booking: Booking) -> "CorrectedMonth":
+    def including(self, correction: Object, booking: Booking) -> CorrectedMonth:
         """Returns a copy that also has a new Correction."""
         spec = correction["spec"]
         sums = {account: dict(by_date) for account, by_date in self.sums.items()}
@@ -161,7 +161,7 @@ class CorrectedMonth:
         return codec.encode({"sums": sums, "undone": dict(self.undone)})
 
     @classmethod
-    def of_record(cls, record: Record | None) -> "CorrectedMonth":
+    def of_record(cls, record: Record | None) -> CorrectedMonth:
         if record is None:
             return cls()
         stored = record.object()

@@ -100,7 +100,7 @@ class RecordedCause:
         return encoded
 
     @classmethod
-    def decode(cls, encoded: Object) -> "RecordedCause":
+    def decode(cls, encoded: Object) -> RecordedCause:
         lineage = tuple(map(QuotaIdentity._make, encoded["lineage"]))
         descendants = tuple(map(QuotaIdentity._make, encoded.get("descendants", ())))
         return cls(lineage, encoded["metric"], encoded["reason"], descendants)
@@ -124,7 +124,7 @@ class Subject:
         """Whether it is certain that `causes` has every limit and budget that the requests exceeded."""
         return bool(self.workload) and len(self.causes) < MAX_CAUSES
 
-    def remainder(self) -> "Subject":
+    def remainder(self) -> Subject:
         """Returns a copy of the subject that omits the workload and the metrics.
 
         The copy is used once all rows for individual workloads are taken.
@@ -151,7 +151,7 @@ class Tally(NamedTuple):
     last_time: datetime
     max_requested: Mapping[str, Nanos] = MappingProxyType({})
 
-    def plus(self, other: "Tally | None") -> "Tally":
+    def plus(self, other: Tally | None) -> Tally:
         if other is None:
             return self
         largest = dict(other.max_requested)
@@ -159,7 +159,7 @@ class Tally(NamedTuple):
             largest[metric] = max(nanos, largest.get(metric, ZERO))
         return Tally(self.requests + other.requests, max(self.last_time, other.last_time), largest)
 
-    def without_amounts(self) -> "Tally":
+    def without_amounts(self) -> Tally:
         return Tally(self.requests, self.last_time)
 
 
@@ -183,7 +183,7 @@ class DayRefusals:
                 subject = Subject(subject.action, SEVERAL_UIDS)
         self.rows[subject] = tally.plus(self.rows.get(subject))
 
-    def merge(self, other: "DayRefusals") -> None:
+    def merge(self, other: DayRefusals) -> None:
         for subject, tally in other.rows.items():
             self.add(subject, tally)
 
@@ -202,7 +202,7 @@ class DayRefusals:
         return codec.encode({"rows": [_encode_row(*row) for row in self.rows.items()]})
 
     @classmethod
-    def of_record(cls, record: Record | None) -> "DayRefusals":
+    def of_record(cls, record: Record | None) -> DayRefusals:
         """Decodes a record under `~refusals/`. None stands for a day without refusals."""
         refusals = cls()
         if record is not None:

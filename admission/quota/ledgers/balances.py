@@ -8,7 +8,7 @@ each modified ledger is written once, together with the objects. Every key that 
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property
-from typing import TypeVar, cast
+from typing import cast
 
 from admission.quota.dependencies import Dependencies
 from admission.quota.ledgers.base import CountLedger, Ledger, NamespaceLedger
@@ -24,8 +24,6 @@ from admission.quota.model.views import BindingView, QuotaView
 from apis.garden.storage_keys import idle_spending_key, namespace_ledger_key, retired_spending_key
 from apis.meta.storage.record import Header, InconsistentRecord, Record
 from apis.meta.storage.transaction import Delete, Put, Snapshot, Transaction, Write
-
-AnyLedger = TypeVar("AnyLedger", bound=Ledger)
 
 
 class Balances:
@@ -170,7 +168,7 @@ class Balances:
     def count_ledger(self, key: str) -> CountLedger:
         return self._ledger(CountLedger, key)
 
-    def _ledger(self, make: Callable[..., AnyLedger], key: str, *more: object) -> AnyLedger:
+    def _ledger[AnyLedger: Ledger](self, make: Callable[..., AnyLedger], key: str, *more: object) -> AnyLedger:
         if key not in self._ledgers:
             self._ledgers[key] = make(key, self.read(key), *more)
         # The cast is safe because a given key is always used for the same type of ledger.

@@ -157,7 +157,7 @@ class Spending:
     def rate(self) -> Usage:
         return rate_of(self.used)
 
-    def advanced(self, now_millis: int) -> "Spending":
+    def advanced(self, now_millis: int) -> Spending:
         """Returns a copy with the spending up to `now_millis` added.
 
         If that time is not after `at`, nothing changes.
@@ -230,7 +230,7 @@ class Spending:
         reached = self.at - (-left // rate)
         return reached if reached < (self.renews_at(period) or _LAST_SECOND) else None
 
-    def with_used(self, used: Usage) -> "Spending":
+    def with_used(self, used: Usage) -> Spending:
         """Returns a copy with the usage set to `used`.
 
         This changes the rate of future spending, but not past spending.
@@ -255,7 +255,7 @@ class Spending:
                 possible[period] = limited
         return possible
 
-    def with_correction(self, changes: Mapping[Period, Spent]) -> "Spending":
+    def with_correction(self, changes: Mapping[Period, Spent]) -> Spending:
         """Returns a copy with the result of `possible_correction` added."""
         sums: dict[str, dict[Period, NanoMillis]] = {}
         for period, amounts in changes.items():
@@ -263,14 +263,14 @@ class Spending:
                 sums.setdefault(metric, {})[period] = _amount(self.corrected, metric, period) + amount
         return replace(self, corrected=_changed(self.corrected, sums))
 
-    def for_quota(self, uid: str) -> "Spending":
+    def for_quota(self, uid: str) -> Spending:
         """Returns the spending against the quota with the given `uid`.
 
         If these sums belong to an earlier quota with the same name, the result starts again from zero.
         """
         return self if uid == self.uid else Spending(uid, self.at, self.at, self.used)
 
-    def trimmed(self, is_named: Callable[[str], bool]) -> "Spending":
+    def trimmed(self, is_named: Callable[[str], bool]) -> Spending:
         """Drops unused metrics if there are too many, and returns the result.
 
         This keeps the stored record small.

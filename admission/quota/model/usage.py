@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import canonical_metric, format_of, format_of_limit
 from apis.meta.storage.record import Charge, InconsistentRecord
@@ -16,12 +16,10 @@ Stored charges and ledgers may also contain entries such as `-cpu` and `+cpu`. S
 """
 
 _SIGNS: Final = "+-"
-_Amount = TypeVar("_Amount")
-_Unit_co = TypeVar("_Unit_co", bound=int, covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
-class QuotaLimit(Generic[_Unit_co]):
+class QuotaLimit[Unit: int]:
     """A quota's limit on one metric, in `Nanos`, or its budget for that metric, in `NanoHours`.
 
     `shown` is the metric's name as written in the quota, and `metric` is its canonical name. `format` is the
@@ -30,7 +28,7 @@ class QuotaLimit(Generic[_Unit_co]):
 
     shown: str
     metric: str
-    nanos: _Unit_co
+    nanos: Unit
     format: Format
 
 
@@ -90,7 +88,7 @@ def adjustments(charge: Usage, spends: Usage) -> Usage:
     return {f"{'+' if nanos > 0 else '-'}{metric}": abs(nanos) for metric, nanos in changes}
 
 
-def without_adjustments(stored: Mapping[str, _Amount]) -> dict[str, _Amount]:
+def without_adjustments[Amount](stored: Mapping[str, Amount]) -> dict[str, Amount]:
     """Returns a stored charge or ledger without its spending adjustments.
 
     An *adjustment* is an entry whose name starts with `+` or `-`.

@@ -48,7 +48,7 @@ def apply(document: Any, operations: list[Operation], max_copied_bytes: int = MA
             application.execute(operation)
         except _FailedError as why:
             raise OperationError(_message(index, operation, str(why))) from None
-        except (TypeError, RecursionError):  # from encoding or comparing a deeply nested value
+        except TypeError, RecursionError:  # from encoding or comparing a deeply nested value
             why_deep = "the value is nested too deeply"
             raise OperationError(_message(index, operation, why_deep)) from None
     return application.document

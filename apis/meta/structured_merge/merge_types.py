@@ -87,7 +87,7 @@ def _same(one: Any, other: Any) -> bool:
     if kind is dict:
         return one.keys() == other.keys() and all(_same(one[key], other[key]) for key in one)
     if kind is list:
-        return len(one) == len(other) and all(map(_same, one, other))
+        return len(one) == len(other) and all(map(_same, one, other, strict=True))
     return bool(one == other)
 
 

@@ -23,12 +23,12 @@ class LabelSelector:
     matches: Matcher = field(compare=False, repr=False)
 
     @classmethod
-    def parse(cls, text: str) -> "LabelSelector":
+    def parse(cls, text: str) -> LabelSelector:
         """Parses a label selector. Raises ValueError."""
         return cls._of(_LabelSelectorParser(text).requirements())
 
     @classmethod
-    def of_object(cls, selector: Mapping[str, Any]) -> "LabelSelector":
+    def of_object(cls, selector: Mapping[str, Any]) -> LabelSelector:
         """Builds a selector from a metav1.LabelSelector object. An empty one matches everything. Raises ValueError."""
         requirements = _requirements_of(selector)
         for requirement in requirements:
@@ -37,10 +37,10 @@ class LabelSelector:
         return cls._of([_checked(requirement) for requirement in requirements])
 
     @classmethod
-    def _of(cls, requirements: list[Requirement]) -> "LabelSelector":
+    def _of(cls, requirements: list[Requirement]) -> LabelSelector:
         return cls(_text_of(requirements), not requirements, label_matcher(requirements))
 
-    def intersection(self, other: "LabelSelector") -> "LabelSelector":
+    def intersection(self, other: LabelSelector) -> LabelSelector:
         """Returns a selector that matches only the objects that both selectors match.
 
         Its text lists this selector's requirements first, followed by the other's.
@@ -234,7 +234,7 @@ class FieldSelector:
     _exact: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @classmethod
-    def parse(cls, text: str, supported: Collection[str]) -> "FieldSelector":
+    def parse(cls, text: str, supported: Collection[str]) -> FieldSelector:
         """Parses a field selector. Raises ValueError if it is malformed or uses a field that isn't in `supported`."""
         parts = sorted(match[1] for match in _TERMS.finditer(text))
         terms = [_parse_term(text, part) for part in parts if part]

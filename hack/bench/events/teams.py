@@ -89,7 +89,7 @@ class Teams:
             for future in work:
                 future.result()
 
-    async def _work(self, team: "_Team", experience: Experience, done: threading.Event) -> None:
+    async def _work(self, team: _Team, experience: Experience, done: threading.Event) -> None:
         team.deleted_at = time.monotonic()
         async with clients.session_for(self._api) as session:
             while not done.is_set():

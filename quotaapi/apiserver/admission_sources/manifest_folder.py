@@ -111,7 +111,7 @@ class FolderContent:
     fault: str = ""
 
     @classmethod
-    def read(cls, folder: Path) -> "FolderContent":
+    def read(cls, folder: Path) -> FolderContent:
         try:
             # In a ConfigMap volume, the kubelet replaces the `..data` link atomically, but updates the
             # visible links one by one.

@@ -64,7 +64,7 @@ class ClusterNamespaces:
     """
 
     def __init__(
-        self, client: "KubeClient", api: KubeApi, *, monotonic: Callable[[], float], spawn: Callable[..., object]
+        self, client: KubeClient, api: KubeApi, *, monotonic: Callable[[], float], spawn: Callable[..., object]
     ) -> None:
         self._api = api
         self.on_change: Callable[[], None] = lambda: None

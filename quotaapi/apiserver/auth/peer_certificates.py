@@ -132,23 +132,11 @@ def _expiry(authorities: Authorities, chain: list[bytes], now: datetime) -> tupl
 
 
 def _sent_chain(connection: ssl.SSLObject) -> list[bytes]:
-    """Returns the certificates that the client sent, in DER format, starting with its own.
-
-    Before Python 3.13, the intermediate certificates are only available through a private attribute. If that
-    attribute is missing, only the client's own certificate is returned. That is safe: a valid client may be
-    rejected, but an untrusted one is never accepted.
-    """
+    """Returns the certificates that the client sent, in DER format, starting with its own."""
     leaf = connection.getpeercert(binary_form=True)
     if leaf is None:
         return []
-    public = getattr(connection, "get_unverified_chain", None)
-    if public is not None:
-        sent: list[bytes] = public()
-    else:
-        inner = getattr(connection, "_sslobj", None)
-        private = getattr(inner, "get_unverified_chain", None)
-        der = 2  # _ssl.ENCODING_DER
-        sent = [certificate.public_bytes(der) for certificate in (private() or ())] if private else []
+    sent = connection.get_unverified_chain()
     return [leaf, *(certificate for certificate in sent if certificate != leaf)]
 
 

@@ -30,7 +30,7 @@ class TokenFileAuthenticator:
         self._known_only = known_only
 
     @classmethod
-    def of_file(cls, path: Path, *, known_only: bool = False) -> "TokenFileAuthenticator":
+    def of_file(cls, path: Path, *, known_only: bool = False) -> TokenFileAuthenticator:
         """Creates an authenticator from a token file.
 
         Raises TokenFileError if the file is invalid, or OSError if it can't be read.

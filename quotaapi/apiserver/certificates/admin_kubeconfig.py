@@ -33,7 +33,7 @@ class AdminAccess:
     kubeconfig: Path
 
     @classmethod
-    def of(cls, config: Config, port: int) -> "AdminAccess":
+    def of(cls, config: Config, port: int) -> AdminAccess:
         directory = config.data_dir.resolve()
         files = CertificateFiles.of(directory)
         return cls(
@@ -97,7 +97,7 @@ def _certified_host(certificate: Path, address: str) -> str:
     """Returns `address` if the certificate is valid for it, and otherwise one of the certificate's names."""
     try:
         names = ServerCertificate.all_of(certificate.read_bytes())[0].names
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return address
     hosts = [name for name in names if not name.startswith("*")]
     preferred = [host for host in (address, "localhost") if host in hosts]

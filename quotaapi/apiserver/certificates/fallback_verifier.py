@@ -10,7 +10,7 @@ listed in docs/decisions.md, "Client certificates".
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Final, TypeVar
+from typing import Final
 
 from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
@@ -35,7 +35,6 @@ MALFORMED: Final = (
 It parses these fields lazily, so the exceptions can occur whenever one is read.
 """
 
-_Extension = TypeVar("_Extension", bound=x509.ExtensionType)
 
 _HASHES: Final = (hashes.SHA256, hashes.SHA384, hashes.SHA512)
 _CHECKED: Final = (x509.BasicConstraints, x509.KeyUsage, x509.ExtendedKeyUsage)
@@ -91,7 +90,7 @@ def _may_issue(issuer: x509.Certificate, below: int, now: datetime, *, trusted: 
         return trusted
     try:
         basic = issuer.extensions.get_extension_for_class(x509.BasicConstraints).value
-    except (ValueError, x509.ExtensionNotFound):
+    except ValueError, x509.ExtensionNotFound:
         return False
     short_enough = basic.path_length is None or below <= basic.path_length
     return basic.ca and short_enough and may_sign(issuer)
@@ -125,7 +124,7 @@ def may_sign(issuer: x509.Certificate) -> bool:
     return usage is None or usage.key_cert_sign
 
 
-def _extension(certificate: x509.Certificate, kind: type[_Extension]) -> _Extension | None:
+def _extension[Extension: x509.ExtensionType](certificate: x509.Certificate, kind: type[Extension]) -> Extension | None:
     try:
         return certificate.extensions.get_extension_for_class(kind).value
     except x509.ExtensionNotFound:
@@ -141,6 +140,6 @@ def _issued(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:
         if digest is not None and not isinstance(digest, _HASHES):
             return False
         certificate.verify_directly_issued_by(issuer)
-    except (InvalidSignature, UnsupportedAlgorithm, ValueError, TypeError):
+    except InvalidSignature, UnsupportedAlgorithm, ValueError, TypeError:
         return False
     return True

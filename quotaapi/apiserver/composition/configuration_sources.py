@@ -32,14 +32,14 @@ class Sources:
     running: Mapping[str, Callable[[], Coroutine[Any, Any, None]]] = field(default_factory=dict)
     checks: Mapping[str, Callable[[], str]] = field(default_factory=dict)
     collectors: Sequence[Collector] = ()
-    cluster: "ClusterSource | None" = None
+    cluster: ClusterSource | None = None
     """Lets plugins watch additional collections in the cluster. This is None for a stand-alone server."""
     exist: bool = True
     """False if there is neither a cluster nor a manifest folder, in which case there can be no webhooks or policies."""
 
 
 def build_sources(
-    config: Config, served: Sequence[Resource], reader: Reader, cluster: "DelegatedAuth | None", tasks: ClusterTasks
+    config: Config, served: Sequence[Resource], reader: Reader, cluster: DelegatedAuth | None, tasks: ClusterTasks
 ) -> Sources:
     """Builds the sources of admission configuration.
 
@@ -57,7 +57,7 @@ def build_sources(
     return Sources(configuration, source, {"admission manifests": folder.run}, collectors=[folder])
 
 
-def _of_cluster(served: Sequence[Resource], reader: Reader, cluster: "DelegatedAuth", tasks: ClusterTasks) -> Sources:
+def _of_cluster(served: Sequence[Resource], reader: Reader, cluster: DelegatedAuth, tasks: ClusterTasks) -> Sources:
     # Imported here, so that a stand-alone server does not load the kubernetes client.
     from quotaapi.apiserver.admission_sources.cluster_source import ClusterSource
 

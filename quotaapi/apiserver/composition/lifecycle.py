@@ -114,7 +114,7 @@ async def _run_server(
 
 def _start_background(
     tasks: asyncio.TaskGroup, server: Server, implementation: Implementation, etcd: EmbeddedEtcd | None
-) -> list["asyncio.Task[None]"]:
+) -> list[asyncio.Task[None]]:
     storage = server.storage
     serving = server.serving
     sources = server.sources

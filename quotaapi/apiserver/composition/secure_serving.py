@@ -39,7 +39,7 @@ class SecureServing:
     certificate: DynamicServingCertificate
     client_cas: DynamicClientCA
     trust: Callable[[Authorities], None]
-    delegated: "DelegatedAuth | None" = None
+    delegated: DelegatedAuth | None = None
 
     def reload(self) -> None:
         """Reloads any certificate files that have changed. An invalid file doesn't affect the others."""

@@ -117,7 +117,7 @@ class StoreAdoption:
             record = Put(STORE_ID_KEY, codec.encode(fields | {CLUSTER_FIELD: cluster}))
             try:
                 await self._writes.run(self._stack.transactor.commit(Transaction(guard, [record])))
-            except (NoSpace, Corrupt):
+            except NoSpace, Corrupt:
                 self._safe_load = load  # An etcd that refuses writes must not keep a server from serving reads.
                 raise
         self._safe_load = load

@@ -58,7 +58,7 @@ def with_audit(inner: Handler, audit: Audit) -> Handler:
             code = error.code
             _when_written(lambda _: _complete(exchange, context, code))
             raise
-        except (asyncio.CancelledError, ConnectionError):
+        except asyncio.CancelledError, ConnectionError:
             _when_written(lambda failure: _complete_unheard(exchange, context, failure))
             raise
         except Exception as fault:

@@ -37,7 +37,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from admission.attributes import Attributes
 from apis.meta import errors
@@ -47,8 +47,6 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import TransactionConflict
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.store_options import ATTEMPTS, StoreOptions
-
-T = TypeVar("T")
 
 RETRY_SECONDS: Final = 60.0
 """How long a request keeps retrying if other requests keep changing the same object."""
@@ -63,7 +61,7 @@ forever.
 RunPlugins = Callable[[Callable[[Any], Awaitable[None]], Attributes], Awaitable[None]]
 """A function that runs a set of admission plugins, either `StoreOptions.mutate` or `StoreOptions.validate`."""
 
-Commit = Callable[[Record], Awaitable[T | None]]
+type Commit[T] = Callable[[Record], Awaitable[T | None]]
 """A function that stores a change that has passed admission.
 
 It is called with the object locked, and receives the object's newest record. That record may differ from the
@@ -71,7 +69,7 @@ one that admission saw, but only outside `Resource.stable_part`, for example in 
 replica has changed the object, the function raises TransactionConflict or returns None.
 """
 
-Admit = Callable[[Record, RunPlugins], Awaitable[Commit[T]]]
+type Admit[T] = Callable[[Record, RunPlugins], Awaitable[Commit[T]]]
 """A function that runs admission for a change to the given record.
 
 It returns a `Commit` function that stores the change, or raises StatusError if the change is refused.
@@ -86,7 +84,7 @@ class _ChangedInEtcd(Exception):
     """Raised when etcd turns out to have a version of the object that the attempt didn't know about."""
 
 
-async def guaranteed_update(store: StoreOptions, namespace: str, name: str, admit: Admit[T]) -> T | None:
+async def guaranteed_update[T](store: StoreOptions, namespace: str, name: str, admit: Admit[T]) -> T | None:
     """Changes an existing object: it runs admission, commits the change, and retries on conflicts.
 
     On each attempt, `admit` is called with the stored object. It runs admission, and returns a function that
@@ -108,7 +106,7 @@ async def guaranteed_update(store: StoreOptions, namespace: str, name: str, admi
     raise errors.conflict(store.resource, name)
 
 
-class _Update(Generic[T]):
+class _Update[T]:
     """One request's attempts to change an object."""
 
     def __init__(self, store: StoreOptions, key: str, admit: Admit[T]) -> None:
@@ -166,7 +164,7 @@ class _Update(Generic[T]):
         return commit
 
 
-async def _commit(store: StoreOptions, commit: Commit[T], record: Record, deadline: float) -> T:
+async def _commit[T](store: StoreOptions, commit: Commit[T], record: Record, deadline: float) -> T:
     """Commits a change that has passed admission, and returns the result.
 
     The commit can conflict with a change by another replica. If that replica changed only the usage in the

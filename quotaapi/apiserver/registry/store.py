@@ -6,7 +6,6 @@ clients can't modify a read-only kind, and storage errors are translated into AP
 
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
-from typing import TypeVar
 
 from apis.meta import errors
 from apis.meta.encoding.codec import Decoded
@@ -18,8 +17,6 @@ from quotaapi.apiserver.registry.request_options import DeleteOptions, Transform
 from quotaapi.apiserver.registry.rest import DeletedPage, ListQuery
 from quotaapi.apiserver.registry.store_options import StoreOptions
 from storage.interface import Page, Predicate, Subscription
-
-T = TypeVar("T")
 
 
 class Store:
@@ -108,7 +105,7 @@ class Store:
         except interpret.LOWER_ERRORS as error:
             raise interpret.read_error(error) from error
 
-    async def _write(self, verb: str, name: str, carry_out: Callable[[], Awaitable[T]], size: int = 0) -> T:
+    async def _write[T](self, verb: str, name: str, carry_out: Callable[[], Awaitable[T]], size: int = 0) -> T:
         """Runs a mutating operation, and translates any storage errors into API errors.
 
         Raises a 405 error if the resource doesn't support `verb`. `size` is the size of the request body,

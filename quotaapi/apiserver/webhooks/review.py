@@ -4,7 +4,7 @@ import base64
 import re
 from collections.abc import Mapping, Sequence
 from itertools import islice
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from admission.attributes import Attributes, admission_request
 from apis.meta.encoding import codec
@@ -12,8 +12,6 @@ from apis.meta.errors import StatusError
 from apis.meta.field_errors import go_quote
 from apis.meta.patch.patches import Patch, parse_json_patch
 from apis.meta.values import Object, valueclass
-
-T = TypeVar("T")
 
 JSON_PATCH: Final = "JSONPatch"
 _KIND: Final = "AdmissionReview"
@@ -137,11 +135,11 @@ def _denial(webhook: str, status: Object) -> StatusError:
     )
 
 
-def _field(owner: Object, name: str, wanted: type[T]) -> T:
+def _field[T](owner: Object, name: str, wanted: type[T]) -> T:
     return _typed(owner.get(name), wanted, name)
 
 
-def _typed(value: Any, wanted: type[T], what: str) -> T:
+def _typed[T](value: Any, wanted: type[T], what: str) -> T:
     """Returns a value after checking its type. As in Go, null becomes the type's zero value."""
     if value is None:
         return wanted()

@@ -113,7 +113,7 @@ def _look_up(metavar: str, before: Sequence[str]) -> list[str]:
         try:
             options, _ = parser.parse_known_args(complete)
             return asyncio.run(_connected(metavar, options))
-        except (ClusterAccessError, KubeError, OSError, SystemExit):
+        except ClusterAccessError, KubeError, OSError, SystemExit:
             return []
 
 

@@ -110,7 +110,7 @@ async def until_counted(server: KubeClient, service: MeterService) -> list[str]:
         await asyncio.sleep(_POLL_SECONDS)
         meters = (await server.request("GET", METERS.path())).body["items"]
         conditions = [ready_condition(service.context.membership.entry(meter)) for meter in meters]
-        if not await price_new_devices(server, service) and all(map(_is_done, meters, conditions)):
+        if not await price_new_devices(server, service) and all(map(_is_done, meters, conditions, strict=True)):
             return [
                 f"Not counted: {condition['message']}." for condition in conditions if condition["status"] != "True"
             ]

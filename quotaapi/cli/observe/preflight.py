@@ -57,7 +57,7 @@ async def can_read_device_classes(cluster: KubeClient) -> bool:
     """Reports whether DeviceClasses can be listed and watched. The ClusterRole `view` doesn't allow that."""
     try:
         await _version(cluster, "deviceclasses.resource.k8s.io")
-    except (_LeftOut, KubeError):
+    except _LeftOut, KubeError:
         return False
     return True
 

@@ -76,7 +76,7 @@ async def check_server(host: str, port: int, bundle: bytes, name: str) -> bool:
                 f"the given CAs do not verify the certificate of {where}: {error.verify_message}"
             ) from error
         raise RejectedCertificate(_misnamed(f"the certificate of {where}", names, name)) from error
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return False
     return True
 
@@ -85,7 +85,7 @@ async def served_expiry(host: str, port: int, bundle: bytes, name: str) -> datet
     """Returns when a running server's certificate expires, or None if no server with a trusted one responds."""
     try:
         certificate = await _handshake(host, port, _context(bundle), name)
-    except (OSError, TimeoutError, ValueError):  # An empty or malformed bundle raises ValueError.
+    except OSError, TimeoutError, ValueError:  # An empty or malformed bundle raises ValueError.
         return None
     return datetime.fromtimestamp(ssl.cert_time_to_seconds(str(certificate["notAfter"])), UTC)
 
@@ -95,7 +95,7 @@ async def _names_at(host: str, port: int, bundle: bytes) -> Sequence[str] | None
     context.check_hostname = False
     try:
         certificate = await _handshake(host, port, context, None)
-    except (OSError, TimeoutError):
+    except OSError, TimeoutError:
         return None
     return [value for _, value in certificate.get("subjectAltName", ())]
 

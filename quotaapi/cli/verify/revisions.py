@@ -183,16 +183,14 @@ async def _check(
     return found
 
 
-async def _history(
-    backend: Backend, after: int, idle_seconds: float
-) -> AsyncGenerator[tuple[int, Sequence[RawEvent]], None]:
+async def _history(backend: Backend, after: int, idle_seconds: float) -> AsyncGenerator[tuple[int, Sequence[RawEvent]]]:
     """Yields the events after a revision, and stops once no event has arrived for `idle_seconds`."""
     events = backend.events(after)
     while True:
         try:
             async with asyncio.timeout(idle_seconds):
                 batch = await anext(events)
-        except (TimeoutError, StopAsyncIteration):
+        except TimeoutError, StopAsyncIteration:
             return
         yield batch
 

@@ -53,7 +53,7 @@ class LedgerBalance:
     charge: Sums[Nanos] = field(default_factory=Sums)
     count: int = 0
 
-    def add(self, other: "LedgerBalance", sign: int = 1) -> None:
+    def add(self, other: LedgerBalance, sign: int = 1) -> None:
         for metric, nanos in other.charge.items():
             self.charge[metric] += sign * nanos
         self.count += sign * other.count
@@ -104,7 +104,7 @@ class StoredQuota:
     near_limit: str
     budget_states: frozenset[str]
     charge: Sums[Nanos]
-    granted: Mapping[str, "GrantedTerms"]
+    granted: Mapping[str, GrantedTerms]
 
 
 @dataclass(frozen=True, slots=True)

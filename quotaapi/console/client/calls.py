@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Awaitable, Sequence
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from apis.group import GROUP, VERSION
 from apis.meta.types.names import dns1123_subdomain
@@ -11,8 +11,6 @@ from quotaapi.console.client.team_roles import TEAM_ROLES, lacks_team_role
 from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError, NotServed, Refused, error_of
 from quotaapi.kube.kube_api import KubeResponse
-
-T = TypeVar("T")
 
 GROUP_PATH: Final = f"/apis/{GROUP}/{VERSION}"
 
@@ -35,7 +33,7 @@ class ConsoleError(Refused):
         super().__init__(message, KubeResponse(status, body))
 
     @classmethod
-    def at(cls, field: str, message: str) -> "ConsoleError":
+    def at(cls, field: str, message: str) -> ConsoleError:
         """Returns an error about invalid input in one field of a form."""
         return cls(f"{field}: {message}", 422, [{"field": field, "message": message}])
 
@@ -79,7 +77,7 @@ async def call(client: KubeClient, method: str, path: str, body: object = None, 
         raise
 
 
-async def if_allowed(read: Awaitable[T]) -> T | None:
+async def if_allowed[T](read: Awaitable[T]) -> T | None:
     """Returns the result of a read, or None if it is forbidden, so that the caller can leave that part out."""
     try:
         return await read
@@ -87,7 +85,7 @@ async def if_allowed(read: Awaitable[T]) -> T | None:
         return None
 
 
-async def if_readable(read: Awaitable[T]) -> T | None:
+async def if_readable[T](read: Awaitable[T]) -> T | None:
     """Returns the result of a read, or None if it is forbidden or finds nothing."""
     try:
         return await read

@@ -22,7 +22,7 @@ class BillDescription:
     as_of: datetime
 
     @classmethod
-    def of(cls, bill: Bill, period: DayRange | None = None) -> "BillDescription":
+    def of(cls, bill: Bill, period: DayRange | None = None) -> BillDescription:
         """Describes a bill. Pass the `period` that was asked for, because a Bill doesn't know that it is a month."""
         return cls(bill.namespace, bill.label, bill.quota, period or bill.period, bill.as_of)
 

@@ -25,17 +25,17 @@ class DayRange:
     kind: Literal["month", "quarter", ""] = ""
 
     @classmethod
-    def month(cls, day: date) -> "DayRange":
+    def month(cls, day: date) -> DayRange:
         first, following = month_around(day)
         return cls(first, following - timedelta(1), "month")
 
     @classmethod
-    def quarter(cls, day: date) -> "DayRange":
+    def quarter(cls, day: date) -> DayRange:
         first = date(day.year, day.month - (day.month - 1) % 3, 1)
         return cls(first, cls.month(first.replace(month=first.month + 2)).last, "quarter")
 
     @classmethod
-    def last_days(cls, count: int, today: date) -> "DayRange":
+    def last_days(cls, count: int, today: date) -> DayRange:
         """Returns `count` days, of which `today` is the last."""
         return cls(today - timedelta(count - 1), today)
 
@@ -60,7 +60,7 @@ class DayRange:
         """The query parameters that request a UsageReport for these days."""
         return {"from": self.first.isoformat(), "to": self.last.isoformat()}
 
-    def neighbours(self) -> tuple["DayRange", "DayRange"]:
+    def neighbours(self) -> tuple[DayRange, DayRange]:
         """Returns the periods before and after this one.
 
         They are quarters if this period is a quarter, and months otherwise.

@@ -107,7 +107,7 @@ class Session:
     async def is_administrator(self) -> bool:
         return await self.may_list_all("quotas")
 
-    def within(self, namespace: str) -> "Session":
+    def within(self, namespace: str) -> Session:
         """Returns a session for another namespace, over the same connection."""
         session = Session(self.client, namespace, self.clock)
         session.printed_warnings = self.printed_warnings

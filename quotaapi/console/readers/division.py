@@ -8,7 +8,6 @@ allowed to read the parent Quota itself.
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
 from apis.garden.v1beta1.common.amounts import PlainUnit, in_one_unit, parsed_nanos
 from apis.garden.v1beta1.common.metric_names import canonical_name
@@ -23,8 +22,6 @@ from quotaapi.console.client.calls import if_readable
 from quotaapi.console.model.usage_values import UsageReport, UsageRow
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
-
-_KeyT = TypeVar("_KeyT")
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,15 +152,15 @@ def trees_of(report: UsageReport) -> list[Tree]:
     return [Tree(branches, report.currency) for branches in trees]
 
 
-def in_tree_order(parents: Mapping[_KeyT, _KeyT | None]) -> Iterator[tuple[_KeyT, int]]:
+def in_tree_order[KeyT](parents: Mapping[KeyT, KeyT | None]) -> Iterator[tuple[KeyT, int]]:
     """Yields each key once, with its depth, followed by its descendants. Siblings keep their order."""
-    children: dict[_KeyT | None, list[_KeyT]] = {}
+    children: dict[KeyT | None, list[KeyT]] = {}
     for key, parent in parents.items():
         children.setdefault(parent, []).append(key)
     # Quotas whose parents form a cycle have no root, so any quota that remains starts a tree of its own.
     roots_first = sorted(parents, key=lambda key: parents[key] in parents)
     waiting = [(key, 0) for key in reversed(roots_first)]
-    seen: set[_KeyT] = set()
+    seen: set[KeyT] = set()
     while waiting:
         key, depth = waiting.pop()
         if key not in seen:

@@ -5,7 +5,7 @@ import shlex
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from aiohttp import web
 from jinja2 import Environment, PackageLoader, StrictUndefined
@@ -63,8 +63,6 @@ from quotaapi.console.web.models.selections import MAX_NAMED
 from quotaapi.console.web.visit import Screen, ViewFunction, Visit, read_form
 from quotaapi.kube.errors import KubeError
 
-T = TypeVar("T")
-
 NOTICE: Final = web.AppKey("notice", str)
 
 _LOG: Final = logging.getLogger(__name__)
@@ -90,7 +88,7 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
         # A failed read must not hide the warning that a change may have been stored.
         if not isinstance(visit.error, WriteUnconfirmed):
             visit.error = error
-    except (web.HTTPException, Download):
+    except web.HTTPException, Download:
         raise
     except Exception:  # noqa: BLE001 -- a bug must not leave the user with a bare 500
         _LOG.exception("Cannot show %s", visit.request.rel_url.raw_path)
@@ -130,7 +128,7 @@ def approver_command(user: str) -> str:
     return shlex.join(("kubectl", "create", *binding, *options))
 
 
-def usual_first(items: Iterable[T], attribute: str = "") -> list[T]:
+def usual_first[T](items: Iterable[T], attribute: str = "") -> list[T]:
     """Sorts the items so that well-known metrics come first. A metric is well-known if it has a display name.
 
     The items are either metric names, or objects that have a metric name in `attribute`.

@@ -67,7 +67,7 @@ async def _reconcile(
         patch = {"metadata": {"resourceVersion": version}, "status": {"used": used}}
         try:
             await client.request("PATCH", path, patch, content_type=MERGE_PATCH)
-        except (Conflict, NotFound):
+        except Conflict, NotFound:
             again = _SETTLE_SECONDS
     return again
 

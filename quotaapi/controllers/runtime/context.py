@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from admission.interface import FencingToken
 from admission.quota.batching.write_rate import LEDGER_BURST_BYTES, LEDGER_BYTES_PER_SECOND
@@ -23,15 +23,13 @@ from quotaapi.apiserver.registry.store import Store
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
 from storage.interface import Backend, Reader
 
-T = TypeVar("T")
-
 WRITE_OPTIONS: Final = WriteOptions(field_manager="quotaapi")
 
 
 class WriteRunner(Protocol):
     """Runs a write to completion, even if the caller is cancelled."""
 
-    async def __call__(self, write: Coroutine[Any, Any, T]) -> T: ...
+    async def __call__[T](self, write: Coroutine[Any, Any, T]) -> T: ...
 
 
 def controller_user(name: str) -> UserInfo:

@@ -20,7 +20,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NoReturn
 
 from apis.garden.storage_keys import resource_prefix
 from apis.group import GROUP
@@ -32,8 +32,6 @@ from quotaapi.apiserver.pacing import pause_after_start
 from quotaapi.controllers.runtime.context import ControllerContext
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, Again, ControllerLoop
 from storage.interface import Event, Facts, ListOptions, StorageError, Subscription
-
-T = TypeVar("T")
 
 EXPECTED: Final = (StatusError, TransactionError, StorageError, InconsistentRecord)
 """The errors that don't indicate a bug in a controller: an outage, a refusal, a change of leader, or an
@@ -152,7 +150,7 @@ class Controller:
                     while self.resync_seconds is not None:
                         await asyncio.sleep(self.resync_seconds)
                         await self._add_all(loop)
-            except* (StorageError, TransactionError):
+            except* StorageError, TransactionError:
                 pass  # If the problem persists, reopening the watches will raise it.
         return FIRST_RETRY_SECONDS if self.watches or self.resync_seconds else None
 
@@ -192,7 +190,7 @@ def object_controller(
     return Controller(name, reconcile_key, [watch], partial(watched_keys, context, watch))
 
 
-async def for_each(items: Collection[T], work: Callable[[T], Awaitable[object]], workers: int = WORKERS) -> None:
+async def for_each[T](items: Collection[T], work: Callable[[T], Awaitable[object]], workers: int = WORKERS) -> None:
     """Calls `work` for every item, with up to `workers` calls running concurrently.
 
     A failure doesn't stop the other calls. If any of them fail, one of the errors is raised at the end.

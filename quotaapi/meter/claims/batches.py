@@ -44,7 +44,7 @@ Even after JSON escaping, a full batch stays below the 256 KiB that a Shoot's me
 @dataclass(frozen=True, slots=True)
 class _Item:
     request: Mapping[str, str]
-    outcome: "asyncio.Future[KubeResponse | Exception]"
+    outcome: asyncio.Future[KubeResponse | Exception]
 
     def end(self, outcome: KubeResponse | Exception) -> None:
         if not self.outcome.done():

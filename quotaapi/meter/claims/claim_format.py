@@ -91,7 +91,7 @@ def parse_claim(obj: Object) -> Claim:
     text = (metadata.get("annotations") or {}).get(RESERVATIONS, "")
     try:
         requests = tuple(map(_parse_reservation, codec.decode_json(text.encode()).value)) if text else ()
-    except (codec.DecodeError, AttributeError, KeyError, TypeError, ValueError):
+    except codec.DecodeError, AttributeError, KeyError, TypeError, ValueError:
         # Someone has edited the annotation. Replace it with a single reservation for the whole charge: by the
         # time that expires, any requests that the annotation recorded have ended.
         requests = (AdmittedRequest(hashlib.sha256(text.encode()).hexdigest(), None, maximum(asked, observed)),)

@@ -190,7 +190,7 @@ class ClaimState:
     def charged(self) -> Usage:
         return maximum(self.asked, self.observed)
 
-    def is_below(self, other: "ClaimState") -> bool:
+    def is_below(self, other: ClaimState) -> bool:
         """Reports whether this state charges or spends less than `other` for at least one metric."""
         return bool(excess(other.charged, self.charged) or excess(other.running, self.running))
 

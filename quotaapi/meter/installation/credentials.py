@@ -40,7 +40,7 @@ class WebhookSecret:
     key: bytes = field(default=b"", repr=False)
 
     @classmethod
-    def of_secret(cls, data: Mapping[str, str]) -> "WebhookSecret":
+    def of_secret(cls, data: Mapping[str, str]) -> WebhookSecret:
         cert, private, bundle, key = (b64decode(data.get(name, "")) for name in _FIELDS)
         return cls(ServiceCertificate(cert, private, bundle), key)
 
@@ -49,7 +49,7 @@ class WebhookSecret:
         values = (certificate.cert, certificate.key, certificate.ca_bundle, self.key)
         return {name: b64encode(value).decode() for name, value in zip(_FIELDS, values, strict=True)}
 
-    def renewed(self, host: str, now: datetime) -> "WebhookSecret":
+    def renewed(self, host: str, now: datetime) -> WebhookSecret:
         """Returns a copy of the credentials with a usable signing key, and a valid certificate for `host`.
 
         The key or the certificate is only replaced if it is missing, unusable or about to expire.

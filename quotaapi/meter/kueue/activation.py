@@ -72,7 +72,7 @@ async def _patch(cluster: KubeClient, workload: Workload, metadata: Object, *, i
         await cluster.request(
             "PATCH", path, patch, query=query, content_type=MERGE_PATCH, timeout_seconds=ADMISSION_TIMEOUT_SECONDS
         )
-    except (Conflict, NotFound):
+    except Conflict, NotFound:
         return False
     return True
 

@@ -83,7 +83,7 @@ class BudgetReader:
         try:
             async with asyncio.timeout(timeout_seconds):
                 return await self.read(namespace)
-        except (KubeError, TimeoutError):
+        except KubeError, TimeoutError:
             return Budgets(spent, is_low=True)
 
     def _forget_deleted_namespaces(self) -> None:

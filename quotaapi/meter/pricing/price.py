@@ -50,7 +50,7 @@ class Price:
     own_cost: Nanos = ZERO
     parts: tuple[CostPart, ...] = ()
     cover: Cover | None = None
-    if_covered: "Price | None" = None
+    if_covered: Price | None = None
     is_paused: bool = False
     unpaid: Unpaid = NOTHING_UNPAID
     served: tuple[tuple[str, str], ...] = ()

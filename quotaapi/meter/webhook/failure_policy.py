@@ -80,7 +80,7 @@ class OutageDetector:
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_SECONDS):
                 await self._probe()
-        except (Refused, TooManyRequests):
+        except Refused, TooManyRequests:
             pass  # A server that refuses or throttles requests is still there.
         except TimeoutError:
             return "the quota server is not responding"

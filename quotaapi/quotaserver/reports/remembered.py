@@ -2,14 +2,11 @@
 
 from collections.abc import Hashable
 from operator import itemgetter
-from typing import Generic, TypeVar
 
 from cachetools import LRUCache
 
-T = TypeVar("T")
 
-
-class Remembered(Generic[T]):
+class Remembered[T]:
     """Keeps the most recently used results for one version of their source, up to `max_bytes` in total."""
 
     def __init__(self, max_bytes: int) -> None:

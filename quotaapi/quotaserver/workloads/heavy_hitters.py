@@ -8,9 +8,8 @@ which names stay. It is never reported, so a sum is never too high.
 
 from collections.abc import Mapping
 from heapq import nsmallest
-from typing import Generic
 
-from apis.meta.types.units import ZERO, AnyAmount
+from apis.meta.types.units import ZERO, AnyAmount, NanoHours, NanoMillis, Nanos
 
 
 def largest(amounts: Mapping[str, AnyAmount], count: int) -> dict[str, AnyAmount]:
@@ -19,7 +18,7 @@ def largest(amounts: Mapping[str, AnyAmount], count: int) -> dict[str, AnyAmount
     return {name: amounts[name] for _, name in ranked}
 
 
-class HeavyHitters(Generic[AnyAmount]):
+class HeavyHitters[AnyAmount: (Nanos, NanoHours, NanoMillis)]:
     """Adds up positive amounts by name, and keeps at most twice `capacity` names in `sums`.
 
     Each sum is too low by at most the total of all amounts divided by `capacity`. The largest sums, a quarter of

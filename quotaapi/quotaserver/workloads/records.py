@@ -39,7 +39,7 @@ class DayWorkloads:
     at: int | None = None
     rates: Rates = field(default_factory=dict)
 
-    def merged_into(self, stored: "DayWorkloads | None") -> "DayWorkloads":
+    def merged_into(self, stored: DayWorkloads | None) -> DayWorkloads:
         """Returns the record that replaces `stored`, given that a replica has counted this one."""
         if stored is None:
             return self

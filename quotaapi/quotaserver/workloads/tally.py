@@ -54,7 +54,7 @@ class _Table:
             sums[name] = sums.get(name, ZERO) + run.spent_by(at)
         return {name: to_nano_hours(spent) for name, spent in sums.items()}
 
-    def restarted(self, at: int) -> "_Table":
+    def restarted(self, at: int) -> _Table:
         """Returns a table with the same rates, in which nothing was spent before `at`."""
         table = _Table()
         table.running = {name: _Run(run.rate, at) for name, run in self.running.items()}
@@ -75,7 +75,7 @@ class Tally:
         self._tables = defaultdict[str, _Table](_Table)
 
     @classmethod
-    def resumed(cls, stored: DayWorkloads | None, uid: str, at: int, rates: Rates) -> "Tally":
+    def resumed(cls, stored: DayWorkloads | None, uid: str, at: int, rates: Rates) -> Tally:
         """Continues from a checkpoint, if `stored` is one. The namespace has had `rates` since its last change, `at`.
 
         If the checkpoint has other rates, they changed shortly before `at`, or there would be a later checkpoint. For

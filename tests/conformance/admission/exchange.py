@@ -38,7 +38,7 @@ class Write:
     existing: tuple[Object, ...] = (shoot(),)
     conflicts: bool = False
 
-    def query(self, query: str) -> "Write":
+    def query(self, query: str) -> Write:
         return replace(self, path=f"{self.path}?{query}")
 
 
@@ -93,7 +93,7 @@ class PolicyWithBindings:
     spec: Object
     bindings: tuple[Object, ...] = ({},)
 
-    def bound(self, *bindings: Object) -> "PolicyWithBindings":
+    def bound(self, *bindings: Object) -> PolicyWithBindings:
         return replace(self, bindings=bindings)
 
 

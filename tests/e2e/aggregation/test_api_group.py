@@ -141,7 +141,7 @@ def test_no_object_can_be_created_in_a_terminating_namespace(cluster: RealCluste
     # The first objects may be created and deleted before the server's watch has seen that the namespace is terminating.
     name = count()
 
-    def answer() -> "subprocess.CompletedProcess[bytes]":
+    def answer() -> subprocess.CompletedProcess[bytes]:
         late = a_quota(name=f"late-{next(name)}", namespace=namespace)
         return cluster.kubectl("create", "-f", "-", stdin=encode_yaml(late), check=False)
 

@@ -48,7 +48,7 @@ class Link:
             raise KubeUnavailable("the link is cut")
         return await self._client.request(*what, **how)
 
-    async def watch(self, *what: Any, **how: Any) -> AsyncGenerator[Mapping[str, Any], None]:
+    async def watch(self, *what: Any, **how: Any) -> AsyncGenerator[Mapping[str, Any]]:
         async with aclosing(self._client.watch(*what, **how)) as events:
             async for event in events:
                 await self.flowing.wait()

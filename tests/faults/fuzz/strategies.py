@@ -179,7 +179,7 @@ def _body(draw: st.DrawFn, obj: Object, content_type: str) -> bytes:
         value = corrupt(draw, obj)
     try:
         return codec.encode(value)
-    except (TypeError, ValueError):  # a number that the codec does not write
+    except TypeError, ValueError:  # a number that the codec does not write
         return repr(value).encode(errors="replace")
 
 

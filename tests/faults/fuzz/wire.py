@@ -82,7 +82,7 @@ class Wire:
         except TimeoutError:
             self.close()
             raise
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             self.close()
             return None
         if not keep:

@@ -126,7 +126,7 @@ async def trickle(writer: asyncio.StreamWriter, data: bytes, pause_seconds: floa
         try:
             writer.write(bytes([byte]))
             await writer.drain()
-        except (ConnectionError, ssl.SSLError):
+        except ConnectionError, ssl.SSLError:
             return
         await asyncio.sleep(pause_seconds)
 

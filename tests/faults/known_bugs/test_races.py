@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -19,7 +19,6 @@ from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoo
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(60)]
 
-T = TypeVar("T")
 
 QUOTAS = ("total", "each")
 
@@ -92,7 +91,7 @@ async def test_a_request_that_timed_out_in_the_queue_is_not_charged_later() -> N
         assert snapshot.record.object()["status"]["used"] == {"cpu": "4"}
 
 
-async def test_a_resync_from_an_old_list_does_not_overwrite_newer_charges(counted) -> None:
+async def test_a_resync_from_an_old_list_does_not_overwrite_newer_charges[T](counted) -> None:
     """A ledger is wrong. Clients are charged to it while the resync repairs it."""
     async with leader_replica() as leader:
         await leader.one.put(a_shoot(name="first"))

@@ -24,7 +24,7 @@ class Account:
         self.api = api
         self.namespace = f"report-{next(_numbers)}"
 
-    async def open(self, total: Mapping[str, str], per_namespace: Mapping[str, str] | None = None) -> "Account":
+    async def open(self, total: Mapping[str, str], per_namespace: Mapping[str, str] | None = None) -> Account:
         quotas = [a_quota(name="total", namespace=self.namespace, metrics=total)]
         if per_namespace is not None:
             quotas.append(a_quota(name="each", namespace=self.namespace, scope="project", metrics=per_namespace))

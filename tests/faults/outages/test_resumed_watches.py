@@ -54,7 +54,7 @@ class Informer:
                 if not self.version:
                     await self._list(session)
                 await self._watch(session)
-            except (OSError, TimeoutError, aiohttp.ClientError):
+            except OSError, TimeoutError, aiohttp.ClientError:
                 await asyncio.sleep(0.1)
 
     async def _list(self, session: aiohttp.ClientSession) -> None:

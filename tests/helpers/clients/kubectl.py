@@ -80,7 +80,7 @@ class Kubectl:
         return ("--show-managed-fields",) if self.minor >= 21 else ()
 
     @contextmanager
-    def following(self, *arguments: str) -> Iterator["Lines"]:
+    def following(self, *arguments: str) -> Iterator[Lines]:
         """A command that does not end by itself, e.g. `get --watch`. It is killed at the end of the block."""
         process = subprocess.Popen(
             self._command(arguments),

@@ -78,7 +78,7 @@ class Told:
             self.errors.append(error)
             self._changed.notify_all()
 
-    def wait_for(self, holds: Callable[["Told"], bool]) -> None:
+    def wait_for(self, holds: Callable[[Told], bool]) -> None:
         with self._changed:
             assert self._changed.wait_for(lambda: holds(self), SECONDS), self
 

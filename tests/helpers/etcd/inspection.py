@@ -44,7 +44,7 @@ class Counters:
     proposals: int
     revision: int
 
-    def __sub__(self, other: "Counters") -> "Counters":
+    def __sub__(self, other: Counters) -> Counters:
         return Counters(self.proposals - other.proposals, self.revision - other.revision)
 
 

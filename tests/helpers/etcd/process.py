@@ -114,7 +114,7 @@ class EtcdProcess:
             try:
                 with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request, timeout=1):
                     return
-            except (urllib.error.URLError, OSError):
+            except urllib.error.URLError, OSError:
                 assert time.monotonic() < until, "etcd does not answer"
                 time.sleep(0.02)
 

@@ -61,7 +61,7 @@ class Member:
                 session.trust_env = False
                 url = f"{self.endpoint}/v3/maintenance/status"
                 answer: dict[str, str] = session.post(url, json={}, timeout=1).json()
-        except (requests.RequestException, ValueError):
+        except requests.RequestException, ValueError:
             return {}
         self.id = int(answer["header"]["member_id"])  # type: ignore[index]  # an object inside
         return answer

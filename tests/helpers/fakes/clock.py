@@ -6,7 +6,7 @@ import selectors
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 import pytest
 
@@ -14,8 +14,6 @@ from tests.helpers.waiting import idle, until
 
 NOW = datetime(2090, 3, 10, 12, tzinfo=UTC)
 """A fixed time for tests that need no particular one. The real date will not catch up with it."""
-
-_T = TypeVar("_T")
 
 
 @dataclass
@@ -53,7 +51,7 @@ def fast_forward(seconds: float) -> None:
     loop.time = lambda: earlier() + seconds  # type: ignore[method-assign]
 
 
-async def time_out(operation: Awaitable[_T], seconds: float, *, once: Callable[[], object]) -> _T:
+async def time_out[T](operation: Awaitable[T], seconds: float, *, once: Callable[[], object]) -> T:
     """Starts `operation`, skips `seconds` as soon as `once()` is true, and returns the operation's result."""
     task = asyncio.ensure_future(operation)
     await until(lambda: task.done() or once())

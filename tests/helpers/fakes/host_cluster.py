@@ -130,7 +130,7 @@ class Cluster:
             self._next()
             self._tell("configmaps", "MODIFIED", self._config_map())
 
-    def __enter__(self) -> "Cluster":
+    def __enter__(self) -> Cluster:
         self._thread.start()
         self.come()
         return self

@@ -65,7 +65,7 @@ class Key(NamedTuple):
     namespace: str = ""
     name: str = ""
 
-    def covers(self, other: "Key") -> bool:
+    def covers(self, other: Key) -> bool:
         return all(own in ("", theirs) for own, theirs in zip(self, other, strict=True))
 
 

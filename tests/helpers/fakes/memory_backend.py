@@ -155,7 +155,7 @@ class MemoryBackend:
         await self._request()
         return self.revision
 
-    async def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]], None]:
+    async def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]]]:
         await self._request()
         if after_revision < self.compacted:
             raise Expired(f"revision {after_revision + 1} is compacted")
@@ -176,7 +176,7 @@ class MemoryBackend:
 
     async def history(
         self, after_revision: int, until_revision: int
-    ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
+    ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]]]:
         self.replays += 1
         await self._request()
         if after_revision < self.compacted:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Coroutine, Mapping
 from datetime import datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 from unittest.mock import NonCallableMock
 
 from admission.quota.model.view_cache import ViewCache
@@ -16,10 +16,8 @@ from quotaapi.kube.events import EventRecorder
 from tests.helpers.background import run_during_test
 from tests.helpers.waiting import idle
 
-T = TypeVar("T")
 
-
-async def directly(write: Coroutine[Any, Any, T]) -> T:
+async def directly[T](write: Coroutine[Any, Any, T]) -> T:
     """Runs a write in the current task, instead of starting a separate task for it."""
     return await write
 

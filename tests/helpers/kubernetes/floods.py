@@ -62,7 +62,7 @@ class Attacker:
             self.outcomes[0] += 1
         await asyncio.sleep(_PAUSE_SECONDS)
 
-    async def keep_sending(self, flood: "Flood", ramp_up_seconds: float) -> NoReturn:
+    async def keep_sending(self, flood: Flood, ramp_up_seconds: float) -> NoReturn:
         # Hundreds of simultaneous TLS handshakes would stall the test's own process.
         await asyncio.sleep(random.uniform(0, ramp_up_seconds))
         while True:

@@ -29,7 +29,7 @@ class Connection:
         await until(lambda: not self.holds(path, query))
         return await self.client.request(method, path, *body, **options)
 
-    async def watch(self, path: str, **options: Any) -> AsyncGenerator[Object, None]:
+    async def watch(self, path: str, **options: Any) -> AsyncGenerator[Object]:
         last = ""
         try:
             async with aclosing(self.client.watch(path, **options)) as events:

@@ -43,7 +43,7 @@ class MeteredCluster:
         self._meters: list[MeterProcess] = []
         self._namespaces: list[str] = []
 
-    async def __aenter__(self) -> "MeteredCluster":
+    async def __aenter__(self) -> MeteredCluster:
         return self
 
     async def __aexit__(self, *_fault: object) -> None:

@@ -69,7 +69,7 @@ class Prometheus:
         self.time: str | None = None
         """The Unix time at which queries are evaluated. None: now."""
 
-    def __enter__(self) -> "Prometheus":
+    def __enter__(self) -> Prometheus:
         with (self._directory / "log").open("ab") as log:
             self._process = subprocess.Popen(
                 [

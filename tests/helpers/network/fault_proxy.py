@@ -188,7 +188,7 @@ class FaultProxy:
                 await link.ended.wait()
                 requests.cancel()
                 answers.cancel()
-        except* (OSError, asyncio.IncompleteReadError):
+        except* OSError, asyncio.IncompleteReadError:
             pass
         finally:
             self._links.discard(link)

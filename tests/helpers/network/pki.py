@@ -46,7 +46,7 @@ class Authority:
         *,
         strict: bool = True,
         identifiers: bool = True,
-        parent: "Authority | None" = None,
+        parent: Authority | None = None,
     ) -> None:
         """Creates a CA. Unless it is `strict`, Go accepts it, but Python 3.13's default context does not.
 

@@ -96,7 +96,7 @@ class BehindCluster(ServerProcess):
             program=program,
         )
 
-    def __enter__(self) -> "BehindCluster":
+    def __enter__(self) -> BehindCluster:
         self.start()
         return self
 

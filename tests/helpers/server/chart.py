@@ -27,7 +27,7 @@ EVERYTHING: Object = {
 }
 
 
-def run(program: str, *arguments: str, stdin: str = "") -> "subprocess.CompletedProcess[str]":
+def run(program: str, *arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
     """Runs a program. If the program isn't installed, the test is skipped locally and fails in CI."""
     binary = shutil.which(program, path=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
     if binary is None:
@@ -36,7 +36,7 @@ def run(program: str, *arguments: str, stdin: str = "") -> "subprocess.Completed
     return subprocess.run([binary, *arguments], input=stdin, capture_output=True, text=True, timeout=60, check=False)
 
 
-def helm(values: Object, *options: str, namespace: str = "quotaapi") -> "subprocess.CompletedProcess[str]":
+def helm(values: Object, *options: str, namespace: str = "quotaapi") -> subprocess.CompletedProcess[str]:
     """Runs `helm template` with exactly these values."""
     release = ("quotaapi", str(CHART), "--namespace", namespace)
     return run("helm", "template", *release, "--values=-", *options, stdin=yaml.safe_dump(values))

@@ -68,7 +68,7 @@ class ServerProcess:
             self.arguments.append("--stand-alone")
         self._process: Process | None = None
 
-    def __enter__(self) -> "ServerProcess":
+    def __enter__(self) -> ServerProcess:
         self.start()
         return self
 
@@ -131,7 +131,7 @@ class ServerProcess:
             with requests.Session() as session:
                 session.trust_env = False
                 answer = session.get(f"{self.url}/readyz", verify=str(authority), timeout=2)
-        except (requests.RequestException, OSError):  # OSError: ca.crt is still being written.
+        except requests.RequestException, OSError:  # OSError: ca.crt is still being written.
             return False
         return answer.status_code == 200
 

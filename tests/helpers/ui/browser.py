@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
-from typing import Any, Literal, NoReturn, TypeVar
+from typing import Any, Literal, NoReturn
 
 import pytest
 from selenium.common.exceptions import TimeoutException, WebDriverException
@@ -21,8 +21,6 @@ from selenium.webdriver.remote.webelement import WebElement
 from selenium.webdriver.support.wait import WebDriverWait
 
 from tests.helpers.facts import mentions
-
-T = TypeVar("T")
 
 WAIT_SECONDS = 50
 MAX_TABS = 200
@@ -75,7 +73,7 @@ def axe_source() -> str:
 
 
 @contextmanager
-def chromium(*flags: str) -> Iterator["Browser"]:
+def chromium(*flags: str) -> Iterator[Browser]:
     binary = shutil.which("chromium")
     driver = shutil.which("chromedriver")
     if not (binary and driver):
@@ -141,7 +139,7 @@ class Browser:
     def text(self, selector: str = "main") -> str:
         return str(self.run("return document.querySelector(arguments[0]).innerText", selector))
 
-    def until(self, found: Callable[[], T], what: str) -> T:
+    def until[T](self, found: Callable[[], T], what: str) -> T:
         # Scripts fail while one page replaces another.
         wait = WebDriverWait(self.driver, WAIT_SECONDS, 0.05, [WebDriverException])
         try:

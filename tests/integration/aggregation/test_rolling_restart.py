@@ -90,7 +90,7 @@ class Load:
                     if event["type"] == "ADDED":
                         self.seen.append(event["object"]["metadata"]["name"])
 
-    async def _events(self, version: str) -> AsyncGenerator[Any, None]:
+    async def _events(self, version: str) -> AsyncGenerator[Any]:
         params = {"watch": "true", "resourceVersion": version, "allowWatchBookmarks": "true"}
         try:
             async with self._session.get(QUOTAS, params=params) as answer:
@@ -100,7 +100,7 @@ class Load:
                     return
                 while line := await answer.content.readline():
                     yield decode_json(line).value
-        except (aiohttp.ClientPayloadError, aiohttp.ServerDisconnectedError):
+        except aiohttp.ClientPayloadError, aiohttp.ServerDisconnectedError:
             return  # the replica ended: resume
 
     def finish(self) -> None:

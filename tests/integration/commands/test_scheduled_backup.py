@@ -36,7 +36,7 @@ def job_arguments(values: dict[str, Any], volumes: dict[str, Path]) -> list[str]
     return arguments
 
 
-def shell(command: str, directory: Path, **environment: str) -> "subprocess.CompletedProcess[str]":
+def shell(command: str, directory: Path, **environment: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
         ["bash", "-ec", command],
         cwd=directory,

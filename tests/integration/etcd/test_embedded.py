@@ -173,7 +173,7 @@ LOOPS[sys.argv[2]](main())
 
 def a_server(
     directory: Path, loop: str = "uvloop", environment: dict[str, str] = ENVIRONMENT
-) -> tuple["subprocess.Popen[bytes]", int]:
+) -> tuple[subprocess.Popen[bytes], int]:
     server = subprocess.Popen(
         [sys.executable, "-c", SERVER, str(directory), loop], stdout=subprocess.PIPE, env=environment
     )

@@ -64,11 +64,11 @@ class Scene:
         self.start(self.context.controller_batcher.run())
         self.context_watches = [self.start(informer.run()) for informer in self.context.informers]
 
-    def start(self, work: Coroutine[Any, Any, None]) -> "asyncio.Task[None]":
+    def start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
         self.tasks.append(asyncio.ensure_future(work))
         return self.tasks[-1]
 
-    async def watch_pods(self) -> "asyncio.Task[None]":
+    async def watch_pods(self) -> asyncio.Task[None]:
         await until(lambda: self.context.labels(self.team))
         watches = self.start(self.inventory.run())
         await until(lambda: self.inventory.objects.is_watching)
@@ -119,7 +119,7 @@ class Scene:
         return times
 
 
-async def stop(*tasks: "asyncio.Task[None]") -> None:
+async def stop(*tasks: asyncio.Task[None]) -> None:
     for task in tasks:
         task.cancel()
     await asyncio.wait(tasks)

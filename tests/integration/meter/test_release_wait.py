@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 from uuid import uuid4
 
 import pytest
@@ -30,8 +30,6 @@ from tests.helpers.objects.builders import a_meter, a_metered_cluster, a_pod, a_
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
 
-T = TypeVar("T")
-
 
 class Replicas:
     def __init__(
@@ -43,7 +41,7 @@ class Replicas:
         self._releaser = releaser
         self._webhook = handler.Webhook(reviewer.context, {"pods": reviewer})
 
-    def start(self, work: Coroutine[Any, Any, T]) -> "asyncio.Task[T]":
+    def start[T](self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = asyncio.ensure_future(work)
         self._stack.push_async_callback(asyncio.wait, [task])
         self._stack.callback(task.cancel)
@@ -84,7 +82,7 @@ class Replicas:
         response = await self._webhook.respond(request | fields)
         return 201 if response["allowed"] else int(response["status"]["code"])
 
-    async def compete(self, namespace: str, *, refused: int, waiting: int) -> "list[asyncio.Task[int]]":
+    async def compete(self, namespace: str, *, refused: int, waiting: int) -> list[asyncio.Task[int]]:
         """Starts several reviews, checks that some are refused before any release, and returns the others."""
         reviews = [self.start(self.review(namespace, f"next-{number}")) for number in range(refused + waiting)]
         await until(lambda: sum(review.done() for review in reviews) >= refused)

@@ -35,7 +35,7 @@ def born(days_ago: float, *, name: str, finalizers: tuple[str, ...] = ()) -> Obj
     return shoot
 
 
-async def events_after(session: aiohttp.ClientSession, version: str) -> AsyncGenerator[tuple[str, str, Object], None]:
+async def events_after(session: aiohttp.ClientSession, version: str) -> AsyncGenerator[tuple[str, str, Object]]:
     """Type, name and object of every change of a shoot."""
     params = {"watch": "1", "resourceVersion": version}
     async with session.get(f"{GROUP_PATH}/shoots", params=params) as answer:

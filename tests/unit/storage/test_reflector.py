@@ -202,7 +202,7 @@ class CountedStreams(MemoryBackend):
         self.streams = 0
         self.opened = asyncio.Event()
 
-    def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]], None]:
+    def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]]]:
         self.streams += 1
         if self.streams == 2:
             self.opened.set()

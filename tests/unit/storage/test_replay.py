@@ -243,7 +243,7 @@ async def test_a_watch_ends_if_its_events_are_compacted_meanwhile() -> None:
 class _WithUnreadable(MemoryBackend):
     async def history(
         self, after_revision: int, until_revision: int
-    ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]], None]:
+    ) -> AsyncGenerator[tuple[int, Sequence[HistoryEvent]]]:
         async for revision, events in super().history(after_revision, until_revision):
             if revision == 3:
                 raise UnreadableRecord("x at revision 3 is not a record of this server")

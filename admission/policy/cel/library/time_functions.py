@@ -80,7 +80,7 @@ def _zone(name: str) -> tzinfo:
         raise ValueError(f"invalid time zone {name:.100}")
     try:
         return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, OSError):
+    except ZoneInfoNotFoundError, OSError:
         raise ValueError(f"unknown time zone {name}") from None
 
 

@@ -19,18 +19,18 @@ class QuotaRef(NamedTuple):
     name: str
 
     @classmethod
-    def to(cls, quota: ReadOnlyObject) -> "QuotaRef":
+    def to(cls, quota: ReadOnlyObject) -> QuotaRef:
         """Returns the reference to a Quota. For an object with a `spec.quotaRef`, use `quota_of` instead."""
         return cls(own_namespace(quota), quota["metadata"]["name"])
 
     @classmethod
-    def parse(cls, full_name: str) -> "QuotaRef":
+    def parse(cls, full_name: str) -> QuotaRef:
         """Splits a full name, without validating it. If it has no slash, the result's `name` is empty."""
         namespace, _, name = full_name.partition("/")
         return cls(namespace, name)
 
     @classmethod
-    def of_key(cls, key: str) -> "QuotaRef":
+    def of_key(cls, key: str) -> QuotaRef:
         """Parses a Quota's storage key. Raises ValueError if it isn't the key of an object."""
         _, namespace, name = split_object_key(key)
         return cls(namespace, name)

@@ -50,7 +50,7 @@ class Owner(NamedTuple):
         return f"{self.key} {self.uid}"
 
     @classmethod
-    def parse(cls, text: str) -> "Owner":
+    def parse(cls, text: str) -> Owner:
         key, _, uid = text.partition(" ")
         return cls(key, uid)
 

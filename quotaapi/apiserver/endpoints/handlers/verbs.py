@@ -33,7 +33,7 @@ class Api:
 
     group: ApiGroup
     rests: Mapping[str, Rest]
-    subresources: Mapping[str, "Verb"]
+    subresources: Mapping[str, Verb]
     mutations: Mutations
     watches: OpenWatches
 

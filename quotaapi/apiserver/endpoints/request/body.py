@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from apis.meta import errors
 from apis.meta.encoding import codec
@@ -14,8 +14,6 @@ from quotaapi.apiserver.endpoints.request.exchange import Exchange, read_body
 from quotaapi.apiserver.endpoints.request.negotiation import MEDIA_TYPES, YAML, body_type
 from quotaapi.apiserver.observability.audit.event import Body
 from quotaapi.apiserver.offload import LARGE_BYTES
-
-T = TypeVar("T")
 
 _CONTAINER_BYTES: Final = 16
 """A decoded list or mapping takes as much memory as this many bytes of ordinary JSON do, even if it is empty."""
@@ -65,7 +63,7 @@ async def decode_document(exchange: Exchange, media_type: str, data: bytes) -> D
     return await decode(exchange, decoder, data)
 
 
-async def decode(exchange: Exchange, decoder: Callable[[bytes], T], data: bytes) -> T:
+async def decode[T](exchange: Exchange, decoder: Callable[[bytes], T], data: bytes) -> T:
     """Decodes a body, using a thread if that could be slow.
 
     Raises a 429 error if it needs a thread and the large requests in progress already use too much memory.

@@ -101,7 +101,7 @@ class View:
         widths = _widths(lines[skipped:])
         waiting = []
         for cells, extra in list(zip_longest(lines, ["", *below] if rows else []))[skipped:]:
-            waiting.append((" " * GAP).join(map(str.ljust, cells, widths)).rstrip())
+            waiting.append((" " * GAP).join(map(str.ljust, cells, widths, strict=False)).rstrip())
             if extra:
                 self._plain(waiting)
                 waiting = []

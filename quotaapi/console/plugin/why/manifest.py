@@ -93,7 +93,7 @@ def is_contained(given: object, stored: object) -> bool:
     if isinstance(given, dict) and isinstance(stored, dict):
         return all(is_contained(value, stored.get(key)) for key, value in given.items())
     if isinstance(given, list) and isinstance(stored, list):
-        return len(given) == len(stored) and all(map(is_contained, given, stored))
+        return len(given) == len(stored) and all(map(is_contained, given, stored, strict=True))
     return str(given) == str(stored)  # The quantity 4 is stored as "4".
 
 

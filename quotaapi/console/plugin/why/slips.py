@@ -5,12 +5,12 @@ names are those of Kubernetes 1.34. A newer one is reported too, which only make
 """
 
 from collections.abc import Iterator, Mapping
-from typing import Final, TypeAlias
+from typing import Final
 
 from apis.meta.unstructured import group_of, text_at
 from apis.meta.values import Object
 
-_Shape: TypeAlias = "Mapping[str, _Shape] | list[_Shape] | type[object]"
+type _Shape = "Mapping[str, _Shape] | list[_Shape] | type[object]"
 """A struct by its fields, a list by its one item, or a type. `object` allows any value."""
 
 _KINDS: Final = {

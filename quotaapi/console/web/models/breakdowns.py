@@ -56,7 +56,7 @@ class Filters:
     given: Mapping[str, str]
 
     @classmethod
-    def parse(cls, path: str, query: Mapping[str, str]) -> "Filters":
+    def parse(cls, path: str, query: Mapping[str, str]) -> Filters:
         """Extracts the filters from a URL's query. Raises ConsoleError if one is malformed."""
         filters = cls(path, {name: query[name] for name in _KEPT if query.get(name)})
         if filters.namespace and dns1123_label(filters.namespace):

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from typing import Final, TypeVar
+from typing import Final
 
 from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.metric_names import COST, OTHER_ACCELERATORS, canonical_metric, counts_as, measured
@@ -16,8 +16,6 @@ from apis.meta.types.quantity import NANOS
 from quotaapi.console.model.charged import CLUSTER, ChargedObject
 from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.web.models.tables import Cell, TableColumn, summed_column
-
-T = TypeVar("T")
 
 NO_QUOTA: Final = "(no quota)"
 
@@ -108,7 +106,7 @@ def largest_by(query: Mapping[str, str], key: str) -> str:
     return canonical_metric(column.removeprefix(_PENDING)) or _GPUS
 
 
-def amount_columns(
+def amount_columns[T](
     rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], currency: str, total: Mapping[str, int] | None = None
 ) -> list[TableColumn[T]]:
     """Returns a table column for each metric that the rows use.
@@ -139,7 +137,7 @@ def amount_columns(
     return [column(number, measure) for number, measure in enumerate((*usual, *others))]
 
 
-def pending_columns(
+def pending_columns[T](
     rows: Sequence[T], amounts: Callable[[T], Mapping[str, int]], total: Mapping[str, int] | None = None
 ) -> list[TableColumn[T]]:
     """Returns the columns for the usage of pending objects.

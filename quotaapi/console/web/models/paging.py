@@ -2,11 +2,9 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from quotaapi.console.web.models.form_fields import integer
-
-T = TypeVar("T")
 
 PAGE_SIZE: Final = 24
 LONG_PAGE: Final = 50
@@ -16,7 +14,7 @@ _MAX_WORDS: Final = 8
 
 
 @dataclass(frozen=True, slots=True)
-class Excerpt(Generic[T]):
+class Excerpt[T]:
     """One page of a list.
 
     `key` identifies the list in the URL. For example, if it is `quotas`, the query parameter `quotas`
@@ -35,7 +33,7 @@ class Excerpt(Generic[T]):
     count: int
 
 
-def excerpt(
+def excerpt[T](
     rows: Sequence[T], query: Mapping[str, str], key: str, text: Callable[[T], str], size: int = PAGE_SIZE
 ) -> Excerpt[T]:
     """Filters the rows by the search in `query`, and returns the requested page.
@@ -51,7 +49,7 @@ def excerpt(
     return Excerpt(key, shown, len(rows), page, pages, empty, count=len(rows))
 
 
-def matching(rows: Sequence[T], search: str, text: Callable[[T], str]) -> Sequence[T]:
+def matching[T](rows: Sequence[T], search: str, text: Callable[[T], str]) -> Sequence[T]:
     """Returns the rows whose `text` contains all the words of the search, ignoring case."""
     if not (words := search.casefold().split()[:_MAX_WORDS]):
         return rows

@@ -59,7 +59,7 @@ class YAxis:
     is_money: bool
 
     @classmethod
-    def up_to(cls, highest: float, *, is_money: bool = False) -> "YAxis":
+    def up_to(cls, highest: float, *, is_money: bool = False) -> YAxis:
         """Returns an axis that reaches at least `highest`. Its ticks are 1, 2 or 5 times a power of ten apart."""
         finest = -2 if is_money else -3
         steps = (Decimal(digit).scaleb(power) for power in count(finest) for digit in (1, 2, 5))

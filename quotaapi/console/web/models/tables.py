@@ -21,13 +21,11 @@ make the sum differ by a few hundredths.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
-from typing import Generic, Literal, TypeVar
+from typing import Literal
 
 from apis.garden.v1beta1.common.amounts import PlainUnit, rounded_parts
 from quotaapi.console.text.display import visible
 from quotaapi.console.web.models.paging import PAGE_SIZE, Excerpt, excerpt, matching
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,12 +63,12 @@ class Cell:
     bar: float | None = None
     gauge: Gauge | None = None
     label: str = ""
-    badge: "Cell | None" = None
+    badge: Cell | None = None
     depth: int = 0
 
 
 @dataclass(frozen=True)
-class ColumnSum(Generic[T]):
+class ColumnSum[T]:
     """The sum of a table column.
 
     * `total` is the column's rounded total, in nanos.
@@ -88,7 +86,7 @@ class ColumnSum(Generic[T]):
 
 
 @dataclass(frozen=True)
-class TableColumn(Generic[T]):
+class TableColumn[T]:
     """A column of a table.
 
     The filter searches the columns of kind `text` and `prose`, and long prose is truncated for display. Cells
@@ -124,7 +122,7 @@ class TableColumn(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True)
-class Table(Generic[T]):
+class Table[T]:
     """A table that is ready to be rendered.
 
     `rows` are all rows that match the filter, sorted by `order`, and `part` contains the rows on the
@@ -166,7 +164,7 @@ class Table(Generic[T]):
             yield [column.exported_cell(row) for column in self.columns]
 
 
-def table(
+def table[T](
     key: str,
     columns: Sequence[TableColumn[T]],
     rows: Sequence[T],
@@ -195,7 +193,7 @@ def table(
     return Table(columns, found, part, order, cut_off, len(rows) - len(part.rows))
 
 
-def matching_rows(columns: Sequence[TableColumn[T]], rows: Sequence[T], words: str) -> Sequence[T]:
+def matching_rows[T](columns: Sequence[TableColumn[T]], rows: Sequence[T], words: str) -> Sequence[T]:
     """Returns the rows whose text columns contain all the words."""
 
     def text(row: T) -> str:
@@ -205,14 +203,14 @@ def matching_rows(columns: Sequence[TableColumn[T]], rows: Sequence[T], words: s
     return matching(rows, words, text)
 
 
-def _sorted(rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> list[T]:
+def _sorted[T](rows: Sequence[T], column: TableColumn[T], *, descending: bool) -> list[T]:
     cells = [(column.cell(row), row) for row in rows]
     filled = [pair for pair in cells if pair[0].text]
     filled.sort(key=lambda pair: (pair[0].number or 0, pair[0].text.casefold()), reverse=descending)
     return [row for _, row in filled] + [row for cell, row in cells if not cell.text]
 
 
-def summed_column(
+def summed_column[T](
     key: str,
     title: str,
     unit: PlainUnit,
@@ -253,7 +251,7 @@ def summed_column(
     return replace(column, sum=ColumnSum(unit.rounded(total), lambda row: amounts[id(row)][2], text))
 
 
-def share_column(column: TableColumn[T], rows: Sequence[T]) -> list[TableColumn[T]]:
+def share_column[T](column: TableColumn[T], rows: Sequence[T]) -> list[TableColumn[T]]:
     """Returns a "Share" column, which shows each row's percentage of the total of `column`.
 
     Credits have no share, and don't lower the total, so the shares add up to 100.

@@ -2,24 +2,24 @@
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
-from typing import Generic
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, BY_QUOTA, LABEL_PREFIX
 from quotaapi.console.client.calls import if_allowed
+from quotaapi.console.model.bill_values import Bill
 from quotaapi.console.model.report_values import partial_note, scope_words
+from quotaapi.console.model.usage_values import UsageReport
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.names import full_name
 from quotaapi.console.web.models.breakdowns import PERIOD_PARAMETERS, Filters, label_title
 from quotaapi.console.web.models.tables import Cell
 from quotaapi.console.web.readers import consumers
-from quotaapi.console.web.readers.consumers import ReportT
 from quotaapi.console.web.visit import Visit
 
 
 @dataclass(frozen=True)
-class Breakdown(Generic[ReportT]):
+class Breakdown[ReportT: (Bill, UsageReport)]:
     """The report that the Usage or Bill view displays, together with the view's filters.
 
     * `choices` are the reports that the user can choose from. A user who may only read some quotas has a
@@ -64,7 +64,9 @@ class Breakdown(Generic[ReportT]):
         return self.link(label=f"{self.report.group_by.removeprefix(LABEL_PREFIX)}={name}")
 
 
-async def choose(visit: Visit, filters: Filters, reports: Sequence[ReportT], plural: str) -> Breakdown[ReportT]:
+async def choose[ReportT: (Bill, UsageReport)](
+    visit: Visit, filters: Filters, reports: Sequence[ReportT], plural: str
+) -> Breakdown[ReportT]:
     """Chooses among the parts of a report that the user may read. `plural` is its resource. Raises KubeError."""
     is_unknown = all(report.quota and not report.rows for report in reports)
     if filters.namespace and not filters.quota and is_unknown:

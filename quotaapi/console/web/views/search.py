@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 from decimal import Decimal
-from typing import TypeVar, cast
+from typing import cast
 from urllib.parse import urlencode
 
 from apis.garden.v1beta1.wire.common import RawQuotaRef
@@ -18,8 +18,6 @@ from quotaapi.console.web.models.tables import Cell, Table, TableColumn, matchin
 from quotaapi.console.web.readers import listings
 from quotaapi.console.web.views import start
 from quotaapi.console.web.visit import Screen, Visit
-
-T = TypeVar("T")
 
 
 async def results(visit: Visit) -> Screen:
@@ -71,7 +69,7 @@ async def _quotas(visit: Visit) -> list[Cell]:
     return list(cells.values())
 
 
-def _found(key: str, columns: Sequence[TableColumn[T]], rows: Sequence[T], visit: Visit, words: str) -> Table[T]:
+def _found[T](key: str, columns: Sequence[TableColumn[T]], rows: Sequence[T], visit: Visit, words: str) -> Table[T]:
     return table(key, columns, matching_rows(columns, rows, words), visit.query, order="name")
 
 

@@ -27,7 +27,7 @@ class Restored:
         items = [{"metadata": {"name": self._name}}]
         return KubeResponse(200, {"items": items, "metadata": {"resourceVersion": self._version}})
 
-    async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Object, None]:
+    async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Object]:
         if self._name == "old":
             await asyncio.Event().wait()
         self._name = "old"
@@ -48,7 +48,7 @@ async def test_a_watch_that_ends_early_is_followed_by_a_list() -> None:
 
 async def test_after_an_expired_watch_the_values_are_stale_until_the_next_list() -> None:
     class Expiring(Restored):
-        async def watch(self, *what: object, **how: object) -> AsyncGenerator[Object, None]:
+        async def watch(self, *what: object, **how: object) -> AsyncGenerator[Object]:
             async for _ in super().watch(*what, **how):
                 yield {"type": "ERROR", "object": {"code": 410}}
 
@@ -90,7 +90,7 @@ async def test_our_watches_are_only_resumed_from_a_timely_final_bookmark(
     monotonic = Mock(return_value=0)
     monkeypatch.setattr("quotaapi.kube.informer.time", Mock(monotonic=monotonic))
 
-    async def watch(*_what: object, **_how: object) -> AsyncGenerator[Object, None]:
+    async def watch(*_what: object, **_how: object) -> AsyncGenerator[Object]:
         if client.watch.call_count > 1:
             await asyncio.Event().wait()
         monotonic.return_value = arrives_at
@@ -148,7 +148,7 @@ class Scripted:
         self.lists += "continue" not in query
         return await self._pages.get()
 
-    async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Object, None]:
+    async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Object]:
         while (event := await self._events.get())["type"] != "FAILURE":
             yield event
         raise KubeUnavailable("connection reset")

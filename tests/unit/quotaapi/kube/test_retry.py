@@ -46,7 +46,7 @@ class ListingOnly:
     async def request(self, *_what: object, **_how: object) -> KubeResponse:
         return KubeResponse(200, {"items": [], "metadata": {"resourceVersion": "1"}})
 
-    async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Mapping[str, Any], None]:
+    async def watch(self, *_what: object, **_how: object) -> AsyncGenerator[Mapping[str, Any]]:
         for event in list[Mapping[str, Any]]():
             yield event
         raise KubeUnavailable(UNAUTHORIZED)

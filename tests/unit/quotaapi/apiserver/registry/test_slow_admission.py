@@ -46,7 +46,7 @@ class Gated:
                 await self.create("shoots", a_shoot(name=f"busy{len(self.seen)}"))
                 raise errors.bad_request("no")
 
-    async def held(self, write: Coroutine[Any, Any, Written]) -> "asyncio.Task[Written]":
+    async def held(self, write: Coroutine[Any, Any, Written]) -> asyncio.Task[Written]:
         task = asyncio.ensure_future(write)
         await self._arrived.wait()
         return task

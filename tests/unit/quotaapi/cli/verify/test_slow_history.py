@@ -26,7 +26,7 @@ class Busy(MemoryBackend):
         super().__init__()
         self._delay_seconds = delay_seconds
 
-    async def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]], None]:
+    async def events(self, after_revision: int) -> AsyncGenerator[tuple[int, Sequence[RawEvent]]]:
         await asyncio.sleep(self._delay_seconds)
         async with aclosing(super().events(after_revision)) as found:
             async for batch in found:

@@ -1,7 +1,7 @@
 """The resync of ledgers: what it finds, repairs, and leaves unchanged."""
 
 from collections.abc import AsyncIterator, Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -13,8 +13,6 @@ from storage.interface import RawPage
 from storage.paging import PAGE_BYTES
 from tests.helpers.in_process.leader_replica import LEDGER, QUOTA, REFERENCES, USAGE, LeaderReplica, leader_replica
 from tests.helpers.objects import builders
-
-T = TypeVar("T")
 
 
 @pytest.fixture
@@ -140,7 +138,7 @@ async def test_outdated_limits_in_a_status_are_refreshed_and_do_not_count_as_dri
     assert (counted("quotaapi_ledger_drift_total"), counted("quotaapi_ledger_repaired_total")) == (0, 0)
 
 
-async def test_a_resync_from_an_old_list_never_overwrites_newer_charges(leader: LeaderReplica, counted) -> None:
+async def test_a_resync_from_an_old_list_never_overwrites_newer_charges[T](leader: LeaderReplica, counted) -> None:
     await leader.corrupt(QUOTA, Header(charge=WRONG))
     interruptions = iter(range(3))
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Coroutine, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -21,8 +21,6 @@ from tests.helpers.in_process.controllers import directly, reconcile_again, reco
 from tests.helpers.in_process.leader_replica import LeaderReplica, leader_replica
 from tests.helpers.objects import builders
 from tests.helpers.waiting import until
-
-T = TypeVar("T")
 
 NOW = datetime(2026, 5, 1, 12, tzinfo=UTC)
 GRACE = timedelta(days=1)
@@ -287,7 +285,7 @@ async def test_the_next_leader_finishes_the_work(leader: LeaderReplica) -> None:
     assert await work_items(leader) == []
 
 
-async def test_a_lifetime_that_is_shortened_meanwhile_is_applied_next(leader: LeaderReplica) -> None:
+async def test_a_lifetime_that_is_shortened_meanwhile_is_applied_next[T](leader: LeaderReplica) -> None:
     await leader.one.put(aged_shoot("shoot"))
     await set_lifetime(leader, 10)
     again = [5]

@@ -20,7 +20,7 @@ LIMIT = 4
 class Batch:
     paths: list[str]
     on_line: Callable[[Any], None]
-    ended: "asyncio.Future[None]" = field(default_factory=asyncio.Future)
+    ended: asyncio.Future[None] = field(default_factory=asyncio.Future)
 
     def answer(self, index: int, code: int = 200) -> None:
         line = {"index": index, "code": code, "warnings": ['299 - "full"'], "body": {"at": index}}
@@ -39,7 +39,7 @@ class Scene:
         self.sent.put_nowait(batch)
         await batch.ended
 
-    def ask(self, path: str, body: object = None) -> "asyncio.Future[KubeResponse]":
+    def ask(self, path: str, body: object = None) -> asyncio.Future[KubeResponse]:
         self.asked.append(asyncio.ensure_future(self.batcher.request("POST", path, body)))
         return self.asked[-1]
 
