@@ -271,7 +271,7 @@ def _add_correction_flags(correct: CommandParser) -> None:
         action="append",
         type=_quota_or_none,
         metavar=QUOTA,
-        help="a quota whose budget to correct, or 'none' for no budget; can be repeated; "
+        help="a quota whose budget or cloud account to correct, or 'none'; can be repeated; "
         "defaults to the namespace's quotas on --date",
     )
     add("--undo", metavar="NAME", help="reverse this correction")

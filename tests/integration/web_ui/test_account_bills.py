@@ -15,9 +15,11 @@ from urllib.parse import urljoin
 
 import pytest
 
+from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_correction, a_priced_profile, a_quota, a_shoot
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
+from tests.helpers.ui.notices import ERROR
 from tests.helpers.ui.reader import Reader
 from tests.helpers.ui.totals import wrong_totals
 
@@ -68,29 +70,29 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
 def test_the_invoice_has_each_clusters_machine_types(site) -> None:
     page = Reader(site.url, SPONSOR, BILL)
 
-    page.shows("#items tr", "Machines of type small", "ann/dev", "96.00")
+    page.shows("#items tr", "Machines of type small", "ann/dev", "144.00")
     page.shows("#items tr", "Machines of type small", "bob/ml", "72.00")
-    assert [row["Cost"] for row in page.rows() if row["Item"].startswith("Other")] == ["48.00"]
+    assert not any(row["Item"].startswith("Other") for row in page.rows())
     assert wrong_totals(page.page) == []
     assert "secret" not in page.text()
 
     page.press("By cluster")
 
     assert [(row["Cluster"].split("Cost")[0], row["Cost"]) for row in page.rows()] == [
-        ("ann/dev", "96.00"),
+        ("ann/dev", "144.00"),
         ("bob/ml", "72.00"),
-        ("(other)", "48.00"),
         ("Total", "216.00"),
     ]
 
 
-@pytest.mark.parametrize(("day", "shoots"), [("01", ["dev", "ml"]), ("02", ["ml"])])
-def test_the_link_from_a_day_leads_to_its_shoots(site, day: str, shoots: list[str]) -> None:
+@pytest.mark.parametrize("day", ["01", "02"])
+def test_the_link_from_a_day_leads_to_its_shoots(site, day: str) -> None:
     page = Reader(site.url, SPONSOR, BILL)
 
     page.press(f"What ran on 2090-10-{day}")
 
-    assert [row["Workload"].partition("Shoot in")[0] for row in page.rows() if "Shoot" in row["Workload"]] == shoots
+    shoots = [row["Workload"].partition("Shoot in")[0] for row in page.rows() if "Shoot" in row["Workload"]]
+    assert shoots == ["dev", "ml"]
     assert page.rows()[-1]["Cost"] == "72.00"
 
 
@@ -111,12 +113,44 @@ def test_the_files_of_the_web_ui_and_the_plugin_have_the_same_items(site, capsys
     costs = Counter()
     for cluster, item, cost in map(itemgetter(*columns), csv.DictReader(exported.splitlines())):
         costs[cluster, item] += Decimal(cost)
-    assert +costs == {
-        ("ann/dev", "Machines of type small"): 96,
-        ("bob/ml", "Machines of type small"): 72,
-        ("", "Other"): 48,
-    }
+    assert +costs == {("ann/dev", "Machines of type small"): 144, ("bob/ml", "Machines of type small"): 72}
     assert "secret" not in exported
+
+
+def test_the_file_by_quota_books_each_accounts_cost_to_it(site, capsys) -> None:
+    assert site.plugin(ADMIN, "report", "-A", "--by=quota", "-o", "csv", now=NOW) == 0
+
+    costs = Counter()
+    for row in csv.DictReader(capsys.readouterr().out.splitlines()):
+        costs[row["quota"]] += Decimal(row["exclusive cost EUR"])
+    assert +costs == {"garden-trial/aws": 216, "elsewhere/gcp": 73}
+
+
+def test_a_credit_asks_for_its_account_in_the_web_ui_and_the_plugin(site, capsys) -> None:
+    page = Reader(site.url, ADMIN, "/bill/correction?namespace=ann&date=2090-10-02")
+    page.fill({"Amount": "6", "Reason": "An outage"})
+
+    page.press("Review the correction")
+
+    page.shows(ERROR, "elsewhere/gcp", "garden-trial/aws")
+
+    page.fill({"Quotas": "garden-trial/aws"})
+    page.press("Review the correction")
+
+    page.shows("#budgets", "garden-trial/aws", "210.00")
+    command = ("correct", "-n", "ann", "--date=2090-10-02", "--metric=cost=-6", "--reason=An outage", "--dry-run")
+    assert site.plugin(ADMIN, *command, now=NOW) == 1
+    assert mentions(capsys.readouterr().err, "elsewhere/gcp", "garden-trial/aws", "--quota")
+    assert site.plugin(ADMIN, *command, "--quota=garden-trial/aws", now=NOW) == 0
+
+
+def test_a_full_refund_in_the_web_ui_needs_no_quotas(site) -> None:
+    page = Reader(site.url, ADMIN, "/bill/correction?namespace=ann&date=2090-10-02")
+    page.fill({"Type": "refund", "Reason": "An outage"})
+
+    page.press("Review the correction")
+
+    page.shows("#effect li", "Credit", "-49.00")
 
 
 def test_the_overview_ends_each_cluster_even_if_the_budget_differs_from_the_bill(site) -> None:

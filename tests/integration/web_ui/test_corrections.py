@@ -118,7 +118,7 @@ def test_the_budgets_are_shown_first_can_be_chosen_and_are_restored_by_an_undo(s
 
     page = reviewed(site, 7, reason, **{"Amount": "100", "Day or month": "2090-12"})
     assert mentions(page.text("budgets"), "garden-trial/first", "garden-trial/second", "1,000.00")
-    page.fill({"Budgets to change": "garden-trial/second"})
+    page.fill({"Quotas": "garden-trial/second"})
     page.press(CONFIRM)
     assert ("garden-trial/first" in page.text("budgets"), stored(site, reason)) == (False, [])
     page.press(CONFIRM)

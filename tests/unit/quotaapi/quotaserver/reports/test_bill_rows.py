@@ -15,7 +15,7 @@ from quotaapi.quotaserver.reports.bill.days_reader import DaysReader
 from storage.interface import RawPage
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import World, costs
-from tests.helpers.objects.builders import a_binding, a_claim, a_quota
+from tests.helpers.objects.builders import a_binding, a_claim, a_correction, a_quota
 from tests.helpers.objects.departments import NAMESPACES, RESEARCH, a_team
 
 
@@ -148,7 +148,9 @@ async def test_a_quota_with_bindings_has_its_own_share_and_enters_no_total(world
     )
     await later(2)
     await world.delete("quotaclaims", "shop", "bound")
-    await world.correct("credit", "shop", "2026-01-30", "-1")
+    credit = a_correction("credit", "shop", "2026-01-30", {"cost": "-1"})
+    credit["spec"]["quotas"] = [{"namespace": "garden-trial", "name": "trial"}]
+    await world.have(credit)
     await later(2)
     named = "quota=garden-trial/trial"
 

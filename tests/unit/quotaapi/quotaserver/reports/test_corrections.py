@@ -14,6 +14,7 @@ from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.console.exports.bill_export import exported
 from quotaapi.console.model.bill_values import parse_bill
 from quotaapi.quotaserver.ledger_indexes import LEDGERS_BY_QUOTA
+from tests.helpers.facts import mentions
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import World, a_world, costs
 from tests.helpers.objects.builders import a_binding, a_claim, a_quota, an_object
@@ -222,7 +223,9 @@ async def test_a_quota_with_bindings_is_credited_at_most_what_the_namespace_spen
         )
     world.wait(hours=1)
 
-    assert budgets(await create(world, "first", terms("-500"))) == {"trial": ("75", "70")}
+    first = await create(world, "first", terms("-500") | {"quotas": refs("trial")})
+    assert budgets(first) == {"trial": ("75", "70")}
+    assert any(mentions(warning, "garden-trial/trial", "cost=5") for warning in first["warnings"])
     assert budgets(await create(world, "second", terms("-500"))) == {}
     assert budgets(await create(world, "undo", {"undoes": "first"})) == {"trial": ("70", "75")}
 
