@@ -146,6 +146,10 @@ def test_a_claim_has_the_class_of_its_volume(tenant: Tenant) -> None:
     rare = tenant.claim("rare", BIND_COMPLETED, storageClassName="free", volumeName=offer("rare", "rare"))
     assert mentions(tenant.attempt("create", "-f-", body=rare).stderr.decode(), "exceeded quota", f"rare{OF_CLASS}")
 
+    # This claim can never be bound, so it must not use up the volume's class.
+    taken = offer("taken", "rare", claimRef={"namespace": tenant.namespace, "name": "other"})
+    tenant.run("create", "-f-", body=tenant.claim("stray", volumeName=taken))
+
 
 def orphan_claims(tenant: Tenant, second_owners: list[Object]) -> None:
     """Tries the ways to make the garbage collector remove a claim's owner. Each has a pod of its own."""

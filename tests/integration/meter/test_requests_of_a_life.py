@@ -140,3 +140,20 @@ async def test_a_new_price_for_the_class_of_a_volume_costs_no_read(
 
     await until_cost("2")
     assert fake.volume_reads == before
+
+
+async def test_a_claim_only_uses_the_class_of_a_volume_that_it_can_get(metered: MeteredCluster) -> None:
+    gold = "gold.storageclass.storage.k8s.io/requests.storage"
+    team = await metered.namespace({gold: "1Gi"})
+    for name, owner in (("free", {}), ("taken", {"claimRef": {"namespace": team, "name": "other"}})):
+        volume = a_core("PersistentVolume", f"{team}-{name}", spec={"storageClassName": "gold"} | owner)
+        assert (await metered.kube.request("POST", "/api/v1/persistentvolumes", volume)).status == 201
+    await metered.start_meter()
+    await metered.enforce(VOLUME_CLAIMS)
+
+    async def claim(name: str) -> int:
+        spec = {"volumeName": f"{team}-{name}", "resources": {"requests": {"storage": "500Gi"}}}
+        body = a_core("PersistentVolumeClaim", name, team, spec=spec)
+        return (await metered.kube.request("POST", f"/api/v1/namespaces/{team}/{VOLUME_CLAIMS}", body)).status
+
+    assert (await claim("taken"), await claim("free")) == (201, 403)

@@ -288,6 +288,31 @@ def test_a_claim_has_the_class_of_its_volume_if_that_exists(volume_name: str, cl
     assert {metric.partition(".")[0] for metric in found if ".storageclass." in metric} == classes
 
 
+@pytest.mark.parametrize(
+    ("owner", "phase", "storage_class"),
+    [
+        pytest.param({"name": "first", "uid": "1"}, "Pending", "iron", id="bound to another claim"),
+        pytest.param({"name": "first"}, "Pending", "iron", id="reserved for another claim"),
+        pytest.param({"name": "data", "namespace": "other"}, "Pending", "iron", id="reserved in another namespace"),
+        pytest.param({"name": "data", "uid": "1"}, "Pending", "iron", id="released by a claim of the same name"),
+        pytest.param({"name": "data"}, "Pending", "gold", id="reserved for this claim"),
+        pytest.param({"name": "data", "uid": "2"}, "Pending", "gold", id="being bound to this claim"),
+        pytest.param({"name": "first", "uid": "1"}, "Bound", "gold", id="an outdated copy of the volume"),
+    ],
+)
+def test_a_claim_does_not_take_the_class_of_another_claims_volume(owner, phase, storage_class) -> None:
+    claim = volume_claim("500Gi", "iron")
+    claim["metadata"] = {"namespace": "dev", "name": "data", "uid": "2"}
+    claim["spec"]["volumeName"] = "disk"
+    claim["status"]["phase"] = phase
+    spec = {"storageClassName": "gold", "claimRef": {"namespace": "dev"} | owner}
+    volume = {"kind": "PersistentVolume", "metadata": {"name": "disk"}, "spec": spec}
+
+    found = cost_of(a_meter("persistentvolumeclaims"), claim, volume)
+
+    assert {metric.partition(".")[0] for metric in found if ".storageclass." in metric} == {storage_class}
+
+
 def test_a_class_that_no_quota_could_name_does_not_make_a_claim_free() -> None:
     found = cost_of(a_meter("persistentvolumeclaims"), volume_claim("1Gi", "Not A Name"))
 
