@@ -138,6 +138,18 @@ async def test_a_decision_with_a_field_twice_is_refused(api: Api, server: Server
     assert mentions(answer.json()["message"], '"decision"', "once")
 
 
+@pytest.mark.parametrize("term", ["metrics", "budget", "additionalLifetimeDays", "expirationTime"])
+async def test_an_empty_term_does_not_grant_everything(api: Api, term: str) -> None:
+    await prepare(api)
+    await api.have(a_request(quota="share", metrics={"gpu": "1"}))
+
+    null = await decide(api, "request", decision="Grant", **{term: None})
+    quoted = await decide(api, "request", decision="Grant", **{term: ""})
+
+    assert (null.status, quoted.status, await hard(api)) == (400, 422, {})
+    assert mentions(null.message, term, "omit")
+
+
 async def test_what_cannot_be_granted_is_said(api: Api) -> None:
     await prepare(api)
     await api.have(a_quota(name="total"))

@@ -16,7 +16,7 @@ from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
 from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
-from tests.helpers.objects.builders import a_binding, an_object
+from tests.helpers.objects.builders import a_binding, a_shoot, an_object
 from tests.helpers.status_errors import raises_status
 
 Keys = tuple[str | int, ...]
@@ -174,12 +174,12 @@ def places_in(obj) -> list[tuple[Keys, str]]:
     return list(places(KINDS[obj["kind"]].schema.declaration, obj))
 
 
-def emptied(obj, *keys) -> Object:
+def emptied(obj, *keys, value=None) -> Object:
     copy = deepcopy(obj)
     parent = copy
     for key in keys[:-1]:
         parent = parent[key]
-    parent[keys[-1]] = None
+    parent[keys[-1]] = value
     return copy
 
 
@@ -258,6 +258,64 @@ async def test_an_empty_field_is_refused_unless_its_absence_lifts_nothing(name) 
                 rig = None
 
     assert wrong == {}
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+async def test_an_update_with_an_empty_string_never_gets_422(name) -> None:
+    full = EXAMPLES[name]
+    wrong = {}
+    for (keys, path), (way, send) in product(places_in(full), UPDATES.items()):
+        rig = Rig(KINDS[full["kind"]])
+        await apply(rig, full)
+        code, fields = await outcome(send(rig, emptied(full, *keys, value="")))
+        if code not in (200, 400, 403):
+            wrong[path, way] = code, fields
+
+    assert wrong == {}
+
+
+async def test_an_empty_string_gets_422_in_a_create_or_beside_another_fault() -> None:
+    rig = Rig()
+    full = EXAMPLES["bound-quota"]
+    empty = emptied(full, "spec", "clusterLifetimeDays", value="")
+    field = "spec.clusterLifetimeDays"
+
+    assert await outcome(rig.create(deepcopy(empty))) == (422, {field})
+    await rig.create(deepcopy(full))
+    assert await outcome(replace(rig, deepcopy(empty))) == (403, {field})
+    twice = emptied(empty, "spec", "warnAtPercent", value="half")
+    assert await outcome(replace(rig, twice)) == (422, {field, "spec.warnAtPercent"})
+
+
+async def test_a_shoots_update_with_an_empty_string_gets_403() -> None:
+    rig = Rig(KINDS["Shoot"])
+    shoot = a_shoot("a", namespace=NAMESPACE)
+    await rig.create(deepcopy(shoot))
+    empty = emptied(shoot, "spec", "cloud", "aws", "workers", 0, "autoScalerMax", value="")
+
+    assert await outcome(replace(rig, empty)) == (403, {"spec.cloud.aws.workers[0].autoScalerMax"})
+
+
+@pytest.mark.parametrize(
+    ("metadata", "code"),
+    [
+        pytest.param({"labels": {"velero.io/restore-name": "monday"}}, 200, id="restored"),
+        pytest.param({"name": "b"}, 200, id="renamed"),
+        pytest.param({"uid": "of-the-original"}, 200, id="exported"),
+        pytest.param({}, 422, id="applied"),
+    ],
+)
+async def test_a_copy_is_not_refused_for_the_annotation_of_its_original(metadata, code) -> None:
+    copy = as_kubectl_applies(emptied(EXAMPLES["bound-quota"], "spec", "clusterLifetimeDays"))
+    copy["metadata"] |= metadata
+
+    assert (await outcome(Rig().create(copy)))[0] == code
+
+
+async def test_a_list_that_is_too_long_is_not_searched_for_empty_entries() -> None:
+    binding = EXAMPLES["SecretBinding"] | {"quotas": [{"name": "q"}] * 5000 + [None]}
+
+    assert await outcome(Rig(KINDS["SecretBinding"]).create(deepcopy(binding))) == (422, {"quotas"})
 
 
 async def stored_earlier(manifest) -> Rig:
