@@ -155,8 +155,11 @@ async def test_every_namespace_is_there(server) -> None:
     assert (await server.session.delete("/api/v1/namespaces/any")).status == 404
 
 
-async def test_the_core_group_is_empty(server) -> None:
-    assert (await (await server.session.get("/api/v1")).json())["resources"] == []
+async def test_the_core_group_only_has_a_placeholder(server) -> None:
+    """kubectl 1.27 to 1.29 fail if the list is empty. With a real entry, `kubectl get` would offer that resource."""
+    (resource,) = (await (await server.session.get("/api/v1")).json())["resources"]
+
+    assert (resource["name"], resource["verbs"]) == ("namespaces/status", [])
 
 
 @pytest.mark.parametrize(
