@@ -29,6 +29,25 @@ def test_a_quota_is_not_said_to_be_enforced_while_the_namespaces_are_unknown() -
     assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering)[:2] == ("True", "Metered")
 
 
+@pytest.mark.parametrize(
+    ("name", "metric", "reason"),
+    [
+        ("'example.com/gpu.' + object.spec.priorityClassName", "example.com/gpu.high", "NamespacesNotMetered"),
+        ("'example.com/gpu.' + object.spec.priorityClassName", "example.com/licenses", "NoMeterNeeded"),
+        ("object.metadata.name + '/' + object.kind", "nvidia.com/gpu", "NothingCharges"),
+        ("'count/' + object.kind", "count/secrets", "NoMeter"),
+    ],
+)
+def test_a_computed_name_needs_a_metered_namespace_like_any_other(name: str, metric: str, reason: str) -> None:
+    charges = [{"metrics": f"{{{name}: 1}}"}]
+    selector = {"matchLabels": {"metered": "true"}}
+    meter = state_in(a_metered_cluster("east", an_entry()), charges=charges, namespaceSelector=selector)
+    metering = Metering({"pods": meter}, has_profiles=False, now=NOW)
+    quota = a_quota(scope="shared", metrics={metric: "2"}, selects={})
+
+    assert judge(quota, {"shop": a_core("Namespace", "shop")}, metering).reason == reason
+
+
 def test_only_clusters_other_than_shoots_can_exclude_a_namespace() -> None:
     east = a_metered_cluster("east", an_entry(excludedNamespaces=["etcd"]))
     shoot = {"namespace": "garden-dev", "name": "dev"}
