@@ -75,6 +75,8 @@ class StoreAdoption:
         """The last of `Reflector.loads` in which no object had an owner from another cluster."""
         self._recorded_load = 0
         """The last of them in which the store named this cluster."""
+        self._announced: dict[str, str] = {}
+        """The references that the current adoption has logged, by storage key."""
 
     def check(self) -> str:
         """Returns the reason why the store can't be served yet, or an empty string."""
@@ -122,6 +124,7 @@ class StoreAdoption:
                 raise
         self._safe_load = load
         self._recorded_load = load
+        self._announced.clear()
 
     async def _disown_all(self, exempt: Collection[str], guard: Mapping[str, int]) -> None:
         for resource in self._group.resources:
@@ -148,9 +151,16 @@ class StoreAdoption:
                 return
             inside = [owner for owner in owners_of(obj) if group_of(owner) == group]
             write = Put(key, encode_body(_with_owners(obj, inside, updater)), record.header)
+            # The log is the only record of these references, and the server may be killed during the commit.
+            self._announce(key, outside)
             await transactor.commit(Transaction({**guard, key: record.mod_revision}, [write]))
-        references = codec.encode(outside).decode()
-        _log.warning("removed the owners of %s, because the store may come from another cluster: %s", key, references)
+
+    def _announce(self, key: str, owners: Sequence[Object]) -> None:
+        """Logs the references that an object is about to lose, unless an earlier attempt has logged them."""
+        references = codec.encode(owners).decode()
+        if self._announced.get(key) != references:
+            self._announced[key] = references
+            _log.warning("removing the owners of %s, as the store may come from another cluster: %s", key, references)
 
 
 def _with_owners(obj: Object, owners: Sequence[Object], updater: ManagedFieldsUpdater) -> Object:
