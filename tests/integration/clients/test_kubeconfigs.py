@@ -18,9 +18,11 @@ from aiohttp import test_utils, web
 from apis.meta.clock import utc_now
 from apis.meta.encoding import codec
 from apis.meta.values import Object
+from quotaapi.__main__ import main
 from quotaapi.cli import kubectl_quota
 from quotaapi.kube.api_client import RELOAD_SECONDS, KubeClient
 from quotaapi.kube.errors import Forbidden, KubeError, KubeUnavailable, TooManyRequests
+from quotaapi.kube.kubeconfig import Overrides
 from tests.helpers.facts import mentions
 from tests.helpers.fakes.clock import Clock
 from tests.helpers.fakes.recorder import NAME, Recorder, caller, exec_user, kubectl
@@ -342,6 +344,38 @@ async def test_a_429_is_retried_as_by_kubectl(recorder, pauses, requests) -> Non
 
         assert max(recorder.asked.values()) == requests, run
         assert time.monotonic() - began >= pauses.count("1")
+
+
+@pytest.mark.parametrize(
+    ("status", "headers", "requests"),
+    [(503, {"Retry-After": "0"}, 3), (503, {}, 1), (504, {"Retry-After": "0"}, 1)],
+    ids=["reloading", "down", "timeout"],
+)
+async def test_the_plugin_waits_for_a_server_that_reloads(recorder, status, headers, requests) -> None:
+    recorder.script = [(status, headers)] * 2
+
+    await asyncio.to_thread(plugin, [recorder.kubeconfig({})])
+
+    assert max(recorder.asked.values()) == requests
+
+
+async def test_the_doctor_reports_a_503_at_once(recorder) -> None:
+    recorder.script = [(503, {"Retry-After": "0"})] * 20
+    flag = recorder.kubeconfig({})
+
+    assert await asyncio.to_thread(main, ["doctor", flag]) == 1
+    assert set(recorder.asked.values()) == {1}
+
+
+async def test_a_write_is_not_repeated_after_a_503(recorder) -> None:
+    recorder.kubeconfig({})
+    recorder.script = [(503, {"Retry-After": "0"})]
+    overrides = Overrides(retries=10, waits_for_server=True)
+    client = await KubeClient.connect(recorder.folder / "config", time.monotonic, overrides=overrides)
+
+    with pytest.raises(KubeUnavailable):
+        await client.request("POST", "/", {})
+    await client.close()
 
 
 async def test_a_pause_beyond_the_request_timeout_is_an_error(recorder) -> None:
