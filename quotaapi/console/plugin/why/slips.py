@@ -1,7 +1,7 @@
 """Finds misspelled kinds and fields in objects that no dry run can validate. Nothing here does I/O.
 
 A slip such as `replica: 9` would otherwise count as one pod. Only the structs that decide a charge are checked. The
-names are those of Kubernetes 1.34. A newer one is reported too, which only makes the verdict "It may not fit".
+names are those of Kubernetes up to 1.37. A newer one is reported too, but only makes the verdict "It may not fit".
 """
 
 from collections.abc import Iterator, Mapping
@@ -34,8 +34,9 @@ _KINDS: Final = {
     "networking.k8s.io": "IPAddress Ingress IngressClass NetworkPolicy ServiceCIDR",
     "node.k8s.io": "RuntimeClass",
     "rbac.authorization.k8s.io": "ClusterRole ClusterRoleBinding Role RoleBinding",
-    "resource.k8s.io": "DeviceClass DeviceTaintRule ResourceClaim ResourceClaimTemplate ResourceSlice",
-    "scheduling.k8s.io": "PriorityClass",
+    "resource.k8s.io": "DeviceClass DeviceTaintRule ResourceClaim ResourceClaimTemplate ResourcePoolStatusRequest "
+    "ResourceSlice",
+    "scheduling.k8s.io": "CompositePodGroup PodGroup PriorityClass Workload",
     "storage.k8s.io": "CSIDriver CSINode CSIStorageCapacity StorageClass VolumeAttachment VolumeAttributesClass",
 }
 """Kubernetes' own kinds, by API version. A group under `k8s.io` stands for all of its versions."""
@@ -70,11 +71,11 @@ _CONTAINER: Final = _struct(
 _POD: Final = _object(
     _struct(
         "activeDeadlineSeconds affinity automountServiceAccountToken dnsConfig dnsPolicy enableServiceLinks "
-        "ephemeralContainers hostAliases hostIPC hostNetwork hostPID hostUsers hostname hostnameOverride "
-        "imagePullSecrets nodeName nodeSelector os overhead preemptionPolicy priority priorityClassName readinessGates "
-        "resourceClaims restartPolicy runtimeClassName schedulerName schedulingGates securityContext serviceAccount "
-        "serviceAccountName setHostnameAsFQDN shareProcessNamespace subdomain terminationGracePeriodSeconds "
-        "tolerations topologySpreadConstraints volumes",
+        "ephemeralContainers evictionResponders hostAliases hostIPC hostNetwork hostPID hostUsers hostname "
+        "hostnameOverride imagePullSecrets nodeName nodeSelector os overhead preemptionPolicy priority "
+        "priorityClassName readinessGates resourceClaims restartPolicy runtimeClassName schedulerName schedulingGates "
+        "schedulingGroup securityContext serviceAccount serviceAccountName setHostnameAsFQDN shareProcessNamespace "
+        "subdomain terminationGracePeriodSeconds tolerations topologySpreadConstraints volumes workloadRef",
         containers=[_CONTAINER],
         initContainers=[_CONTAINER],
         resources=_RESOURCES,
@@ -90,7 +91,8 @@ _VOLUME_CLAIM: Final = _object(
 _JOB: Final = _object(
     _struct(
         "activeDeadlineSeconds backoffLimit backoffLimitPerIndex completionMode managedBy manualSelector "
-        "maxFailedIndexes podFailurePolicy podReplacementPolicy selector successPolicy ttlSecondsAfterFinished",
+        "maxFailedIndexes podFailurePolicy podReplacementPolicy scheduling selector successPolicy "
+        "ttlSecondsAfterFinished",
         completions=int,
         parallelism=int,
         suspend=bool,
