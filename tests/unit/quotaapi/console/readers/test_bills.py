@@ -256,3 +256,21 @@ def test_focus_has_a_price_for_all_usage_and_marks_the_correction_of_an_earlier_
     ]
     assert (credit["ChargeClass"], credit["ChargePeriodStart"]) == ("Correction", "2026-10-01T00:00:00Z")
     assert credit["ChargePeriodEnd"] == credit["BillingPeriodStart"] == "2026-11-01T00:00:00Z"
+
+
+@pytest.mark.parametrize(
+    ("unit", "spelled"),
+    [
+        ("machine hours", "Machine-Hours"),
+        ("load balancer hours", "Load Balancer-Hours"),
+        ("100 GiB hours", "100 GiB-Hours"),
+        ("kB hours", "KB-Hours"),
+    ],
+)
+def test_focus_capitalizes_its_units(unit: str, spelled: str) -> None:
+    row = an_item("east", "1", "1", "1.00") | {"date": "2026-11-02", "namespace": "blue"}
+    row["item"]["unit"] = unit
+
+    (cells,) = focus.focus_rows(parse_bill(a_bill(groupBy="item", rows=[row])), "EUR")
+
+    assert dict(zip(focus.COLUMNS, cells, strict=True))["PricingUnit"] == spelled
