@@ -4,6 +4,8 @@ The cluster is one of its own, in which quotaapi is not installed, and nothing e
 """
 
 import asyncio
+import fcntl
+import os
 import random
 import re
 import shlex
@@ -14,6 +16,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from decimal import ROUND_HALF_UP, Decimal
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 
@@ -28,6 +31,7 @@ from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.objects.builders import a_core, a_pod, a_quota
 from tests.helpers.server.demo import lay_out_clone, running_demo
 from tests.helpers.ui.reader import Reader, text_of
+from tests.helpers.waiting import wait_until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -222,15 +226,23 @@ def test_one_command_shows_what_a_cluster_requests(
 def test_a_stop_before_the_suggestions_are_written_is_a_failure(own_cluster: RealCluster, tmp_path: Path) -> None:
     file = tmp_path / "quotas.yaml"
     command = [sys.executable, "-m", "quotaapi", "observe", f"--kubeconfig={own_cluster.admin}", f"--suggest={file}"]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
-        assert process.stdout is not None
-        assert process.stdout.readline().startswith("Counting")
-        process.terminate()
-        _, errors = process.communicate(timeout=120)
+    # A full pipe holds the command at its first line of output, so that the signal can't come too late.
+    reader, writer = os.pipe()
+    os.write(writer, bytes(fcntl.fcntl(writer, fcntl.F_GETPIPE_SZ)))
+    with TemporaryDirectory() as temporary, open(reader, "rb") as output:
+        environment = os.environ | {"TMPDIR": temporary}
+        with subprocess.Popen(command, stdout=writer, stderr=subprocess.PIPE, text=True, env=environment) as process:
+            os.close(writer)
+            try:
+                # The command handles signals before it creates its directory.
+                wait_until(lambda: any(Path(temporary).glob("quotaapi-*")))
+            finally:
+                process.terminate()
+                output.read()
+            _, errors = process.communicate(timeout=120)
 
-    # If this test stalls for seconds, the command may finish first.
-    is_done = file.exists() and process.returncode == 0
-    assert is_done or (process.returncode == 1 and mentions(errors, file)), errors
+    assert (process.returncode, file.exists()) == (1, False), errors
+    assert mentions(errors, file)
 
 
 async def test_what_may_not_be_read_is_left_out_or_refused(own_cluster: RealCluster) -> None:
