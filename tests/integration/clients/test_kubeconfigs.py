@@ -363,7 +363,7 @@ async def test_the_doctor_reports_a_503_at_once(recorder) -> None:
     recorder.script = [(503, {"Retry-After": "0"})] * 20
     flag = recorder.kubeconfig({})
 
-    assert await asyncio.to_thread(main, ["doctor", flag]) == 1
+    assert await asyncio.to_thread(main, ["doctor", flag]) == 2
     assert set(recorder.asked.values()) == {1}
 
 

@@ -264,17 +264,21 @@ async def test_an_empty_field_is_refused_unless_its_absence_lifts_nothing(name) 
 async def test_an_update_with_an_empty_string_never_gets_422(name) -> None:
     full = EXAMPLES[name]
     wrong = {}
+    rig = None
     for (keys, path), (way, send) in product(places_in(full), UPDATES.items()):
-        rig = Rig(KINDS[full["kind"]])
-        await apply(rig, full)
+        if rig is None:
+            rig = Rig(KINDS[full["kind"]])
+            await apply(rig, full)
         code, fields = await outcome(send(rig, emptied(full, *keys, value="")))
-        if code not in (200, 400, 403):
+        if code == 200:
+            rig = None
+        elif code not in (400, 403):
             wrong[path, way] = code, fields
 
     assert wrong == {}
 
 
-async def test_an_empty_string_gets_422_in_a_create_or_beside_another_fault() -> None:
+async def test_an_empty_string_gets_422_in_a_create_and_so_does_any_other_slip() -> None:
     rig = Rig()
     full = EXAMPLES["bound-quota"]
     empty = emptied(full, "spec", "clusterLifetimeDays", value="")
@@ -283,8 +287,23 @@ async def test_an_empty_string_gets_422_in_a_create_or_beside_another_fault() ->
     assert await outcome(rig.create(deepcopy(empty))) == (422, {field})
     await rig.create(deepcopy(full))
     assert await outcome(replace(rig, deepcopy(empty))) == (403, {field})
-    twice = emptied(empty, "spec", "warnAtPercent", value="half")
-    assert await outcome(replace(rig, twice)) == (422, {field, "spec.warnAtPercent"})
+    wrong = emptied(full, "spec", "clusterLifetimeDays", value="week")
+    assert await outcome(replace(rig, wrong)) == (422, {field})
+
+
+async def test_only_a_stored_price_may_have_an_empty_metric() -> None:
+    rig = Rig(KINDS["Meter"])
+    named = example("Meter", spec={"namespaceSelector": {}, "prices": [{"metric": "pods", "perHour": "1"}]})
+    unnamed = emptied(named, "spec", "prices", 0, "metric", value="")
+    assert await outcome(rig.create(deepcopy(unnamed))) == (422, {"spec.prices[0].metric"})
+    await rig.create(named)
+    [record] = rig.backend.records.values()
+    stored = emptied(record.object(), "spec", "prices", 0, "metric", value="")
+    await rig.storage.transactor.commit(Transaction({}, [Put(record.key, encode_body(stored))]))
+
+    await rig.patch("pods", merging({"spec": {"action": "Warn"}}))
+
+    assert rig.stored("pods")["spec"]["action"] == "Warn"
 
 
 async def test_a_shoots_update_with_an_empty_string_gets_403() -> None:
