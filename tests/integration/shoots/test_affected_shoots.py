@@ -165,3 +165,86 @@ async def test_a_binding_for_another_cloud_gets_a_warning(api: Api, label: str |
 
     assert created.status == 201
     assert [mentions(warning, "gcp", "aws", "binding") for warning in created.warnings] == [True] * (label == "gcp")
+
+
+async def test_two_warnings_give_one_date_for_a_cluster(api: Api) -> None:
+    await api.have(a_profile(), a_quota(days=28), a_binding(namespace="ann", quotas=["quota"]), a_cluster("ann/new"))
+    day_7 = format_rfc3339(parse_rfc3339((await expirations(api))["ann/new"]) - timedelta(21))
+    spec = {"clusterLifetimeDays": 7, "machineTypes": ["large"]}
+
+    answer = await api.patch("Quota", "garden-trial", "quota", {"spec": spec})
+
+    assert [mentions(warning, "ann/new", day_7) for warning in answer.warnings] == [True, True]
+
+
+@pytest.mark.parametrize(("count", "machines", "least"), [(7, None, 7), (70, None, 50), (70, ["large"], 25)])
+async def test_a_dry_run_names_as_many_shoots_as_fit(api: Api, count: int, machines, least: int) -> None:
+    large = a_quota(days=30, metrics={"cpu": "200"})
+    await api.have(a_profile(), large, a_binding(namespace="garden-blue", quotas=["quota"]))
+    await api.have(*(a_cluster(f"garden-blue/trial-{number}") for number in range(count)))
+    quota = (await api.request("GET", "namespaces/garden-trial/quotas/quota")).body
+    quota["spec"] |= {"clusterLifetimeDays": 10} | ({"machineTypes": machines} if machines else {})
+
+    answer = await api.request("PUT", "namespaces/garden-trial/quotas/quota?dryRun=All", quota)
+
+    assert len(answer.warnings) == (2 if machines else 1)
+    for warning in answer.warnings:
+        named = warning.count("garden-blue/")
+        assert named >= least
+        assert named == count or mentions(warning, f"{count - named} more")
+
+
+async def test_a_binding_that_gains_a_quota_names_the_shoots_whose_type_it_forbids(api: Api) -> None:
+    await have_trials(api)
+    strict = a_quota(name="strict")
+    strict["spec"]["machineTypes"] = ["small"]
+    await api.have(strict)
+
+    answer = await api.patch("CrossSecretBinding", "bob", "binding", bound_to("share", "strict"))
+
+    (warning,) = (warning for warning in answer.warnings if "existing Shoot" in warning)
+    assert mentions(warning, "quotas:", "1 existing Shoot", "machine type", "bob/new")
+
+
+async def test_a_new_lifetime_is_announced_although_a_budgets_deadline_is_earlier(api: Api) -> None:
+    await api.have(a_profile(), a_quota(), a_binding(namespace="ann", quotas=["quota"]), a_cluster("ann/new"))
+    budget = {"metrics": {"cpu": "1n"}, "whenSpent": "Expire", "period": "Once"}
+    assert (await api.patch("Quota", "garden-trial", "quota", {"spec": {"budget": budget}})).status == 200
+
+    async def has_deadline() -> bool:
+        return (await expirations(api))["ann/new"] is not None
+
+    await until(has_deadline)
+    created = (await api.request("GET", "namespaces/ann/shoots/new")).body["metadata"]["creationTimestamp"]
+    day_7 = format_rfc3339(parse_rfc3339(created) + timedelta(7))
+
+    answer = await api.patch("Quota", "garden-trial", "quota", {"spec": {"clusterLifetimeDays": 7}})
+
+    (warning,) = (warning for warning in answer.warnings if "existing Shoot" in warning)
+    assert mentions(warning, "ann/new", day_7, "budget", (await expirations(api))["ann/new"])
+
+
+@pytest.mark.parametrize(
+    ("types", "change"), [("machineTypes", {"storage": {"class": "premium"}}), ("volumeTypes", {"class": "premium"})]
+)
+async def test_a_new_storage_class_names_the_usage_that_moves(api: Api, types: str, change: dict) -> None:
+    quota = a_quota(metrics={"storage.premium": "0"})
+    await api.have(a_profile(), quota, a_binding(namespace="ann", quotas=["quota"]))
+    for name, size in (("first", "100Gi"), ("second", "200Gi")):
+        await api.have(a_shoot(name, namespace="ann", workers=[a_worker(maximum=6, size=size)]))
+    await api.have(
+        a_binding(namespace="bob"), a_shoot("same", namespace="bob", workers=[a_worker(machine="large", volume="io1")])
+    )
+    profile = (await api.request("GET", "cloudprofiles/aws")).body
+    profile["spec"]["aws"]["constraints"][types][0] |= change
+
+    (warning,) = (await api.request("PUT", "cloudprofiles/aws", profile)).warnings
+
+    assert mentions(warning, "2 existing Shoots", "ann/first", "ann/second", "1800Gi")
+    assert re.findall(r"storage\.\w+", warning) == ["storage.premium", "storage.standard"]
+
+    async def has_moved() -> bool:
+        stored = (await api.request("GET", "namespaces/garden-trial/quotas/quota")).body
+        return stored["status"]["used"].get("storage.premium") == "1800Gi"
+
+    await until(has_moved)

@@ -158,3 +158,10 @@ def test_a_notice_only_suggests_a_grant_if_that_would_move_the_date(is_chosen: b
     assert event is not None
     assert (EXPIRATION in event.message) == is_chosen
     assert ("granted" in event.message) != is_chosen
+
+
+def test_once_access_has_ended_a_notice_only_points_to_the_quotas_owner() -> None:
+    event = expiration_notice(expiring(timedelta(hours=1)), NOW, has_access=False)
+
+    assert event is not None
+    assert [word in event.message for word in ("owner", "ended", "granted", EXPIRATION)] == [True, True, False, False]
