@@ -142,6 +142,7 @@ def test_a_changed_amount_needs_a_new_confirmation(site, reason) -> None:
 
     assert stored(site, reason) == []
     assert "-10.00" in page.text("effect")
+    page.shows("#effect", "nothing was saved")
 
 
 @pytest.mark.parametrize("amount", ["72.01", "-5", "0", "1e3", "5k"])

@@ -106,7 +106,7 @@ def test_a_lifetime_that_changed_during_the_review_is_shown_before_it_is_bound(s
 
     assert bound(site, home) == [0]
     page.shows(EFFECT, "3 days")
-    site.have(a_shoot("more-usage", namespace=home))
+    site.have(a_claim(name="more-usage", namespace=home, metrics={"cpu": "1"}))
     page.press("Bind anyway")
     assert bound(site, home) == [1]
 
