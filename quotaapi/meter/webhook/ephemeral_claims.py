@@ -4,17 +4,20 @@ Kubernetes only protects such a claim from deletion while its controlling owner 
 the claim can be deleted, and the pod keeps the volume for free. A tenant can also make the garbage collector or a
 StatefulSet remove the owner, so nobody is exempt. Those controllers retry, and succeed once the pod has stopped.
 
+This rule always fails open. A StatefulSet keeps its claims by removing their owner, and if an outage refused that, the
+garbage collector would delete them along with that owner.
+
 This belongs to the deletion policy, but an admission policy can't look up the pod.
 """
 
 from contextlib import suppress
 from typing import Final
 
-from apis.garden.v1beta1.metering.meter import DELETION_POLICY_LABEL, EXEMPT, PODS
+from apis.garden.v1beta1.metering.meter import DELETION_POLICY_LABEL, EXEMPT, PODS, VOLUME_CLAIMS, meter_name
 from apis.kubernetes.pods import has_finished
 from apis.meta.field_errors import go_quote
-from apis.meta.unstructured import at, controller_of, is_terminating, list_at, text_at
-from apis.meta.values import Object
+from apis.meta.unstructured import at, controller_of, dict_at, is_terminating, list_at, text_at
+from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.kube.errors import Forbidden
 from quotaapi.kube.keys import Key, key_of
 from quotaapi.meter.api_resources import ApiResource
@@ -26,10 +29,16 @@ _PODS: Final = ApiResource("", "v1", PODS)
 _MAX_VOLUME_NAME: Final = 63
 
 
+def applies_to(request: Object) -> bool:
+    """Reports whether an admission request takes a PersistentVolumeClaim from its controlling owner."""
+    resource = meter_name(text_at(request, "resource", "group"), text_at(request, "resource", "resource"))
+    return resource == VOLUME_CLAIMS and bool(_lost_owner(dict_at(request, "object"), dict_at(request, "oldObject")))
+
+
 async def check_owner(inventory: Inventory, new: Object, old: Object) -> None:
     """Raises StatusError if an update takes a PersistentVolumeClaim from the pod that uses it. Raises KubeError."""
-    uid = text_at(controller_of(old), "uid")
-    if not uid or uid == text_at(controller_of(new), "uid"):
+    uid = _lost_owner(new, old)
+    if not uid:
         return
     key = key_of(old)
     if (inventory.context.labels(key.namespace) or {}).get(DELETION_POLICY_LABEL) == EXEMPT:
@@ -45,6 +54,12 @@ async def check_owner(inventory: Inventory, new: Object, old: Object) -> None:
                     "until it has stopped: to keep the claim, delete the pod with --cascade=orphan"
                 )
                 raise refusals.forbidden(inventory, key, why)
+
+
+def _lost_owner(new: ReadOnlyObject, old: ReadOnlyObject) -> str:
+    """Returns the uid of the controlling owner that an update removes, or an empty string."""
+    uid = text_at(controller_of(old), "uid")
+    return "" if uid == text_at(controller_of(new), "uid") else uid
 
 
 def _pods_and_volumes(claim_name: str) -> list[tuple[str, str]]:

@@ -1,4 +1,7 @@
-"""A tenant can't get a volume for free, by changing its claim's class or by taking an ephemeral claim from its pod."""
+"""A tenant can't get a volume for free, by changing its claim's class or by taking an ephemeral claim from its pod.
+
+An outage of the meter doesn't cost them a volume either.
+"""
 
 import subprocess
 from collections.abc import Iterator
@@ -104,6 +107,22 @@ class Tenant:
         )
         tried = ("events", "-n", self.namespace, "--field-selector=involvedObject.kind=StatefulSet,reason=FailedUpdate")
         self.cluster.wait(lambda: bool(self.cluster.get(*tried)["items"]))
+
+    def start_stateful_set(self, name: str, **retention: str) -> None:
+        """Creates a StatefulSet with one replica, whose claim is `data-NAME-0`."""
+        pod = a_pod(name, self.namespace)["spec"] | {"nodeName": "none"}
+        spec = {
+            "selector": {"matchLabels": {"app": name}},
+            "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
+            "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": SIZE}],
+            "podManagementPolicy": "Parallel",
+            "persistentVolumeClaimRetentionPolicy": retention,
+        }
+        self.cluster.apply(a_core("StatefulSet", name, self.namespace, spec=spec) | {"apiVersion": "apps/v1"})
+
+    def owned(self) -> set[str]:
+        """Returns the names of the claims that have a controller."""
+        return {name for name, (_, owner) in self.ownership().items() if owner}
 
     def set_owners(self, claim: str, *owners: Object) -> bytes:
         """Returns the error, if there is one."""
@@ -220,6 +239,37 @@ def test_other_changes_of_owners_are_admitted(tenant: Tenant) -> None:
 
     cluster.kubectl("label", "namespace", tenant.namespace, f"{DELETION_POLICY_LABEL}={EXEMPT}")
     cluster.wait(lambda: not tenant.set_owners("web-data"))
+
+
+def test_stateful_sets_keep_their_claims_while_no_meter_runs(cluster: RealCluster, metering: Metering, request) -> None:
+    tenant = Tenant(cluster, metering.team({}))
+    here = ("-n", tenant.namespace)
+    cluster.kubectl("create", "rolebinding", "edit", *here, "--clusterrole=edit", "--user=tenant")
+    (meter,) = metering.start()
+    metering.enforce(tenant.team.meter(), tenant.team.meter(VOLUME_CLAIMS, prices=PRICES))
+    request.addfinalizer(lambda: cluster.kubectl("delete", "pods", "--all", *here, "--force", "--wait=false"))
+    tenant.start_stateful_set("retained", whenDeleted="Delete")
+    tenant.start_stateful_set("scaled", whenScaled="Delete")
+    cluster.wait(lambda: tenant.owned() == {"data-retained-0"} and len(tenant.get("pods")["items"]) == 2)
+    before = {name: uid for name, (uid, _) in tenant.ownership().items()}
+    meter.kill9()
+
+    # Without a kubelet, the pod stays until it is deleted by force.
+    tenant.run("scale", "statefulset/scaled", "--replicas=0")
+    cluster.wait(lambda: "data-scaled-0" in tenant.owned())
+    dearer = {"metadata": {"ownerReferences": None}, "spec": {"storageClassName": "dear"}}
+    refused = tenant.attempt("patch", "pvc/data-retained-0", "--type=merge", "--patch", encode(dearer).decode())
+    assert b"failed calling webhook" in refused.stderr
+    tenant.run("scale", "statefulset/scaled", "--replicas=1")
+    retain = '--patch={"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain"}}}'
+    tenant.run("patch", "statefulset/retained", retain)
+    cluster.wait(lambda: not tenant.owned())
+
+    tenant.run("delete", "statefulset/retained")
+    cluster.wait(lambda: "deletionTimestamp" in tenant.get("pod/retained-0")["metadata"])
+    cluster.kubectl("delete", "pods", "--all", *here, "--force")
+    claims = [claim["metadata"] for claim in tenant.get("pvc")["items"]]
+    assert {claim["name"]: claim["uid"] for claim in claims if "deletionTimestamp" not in claim} == before
 
 
 def test_a_meter_that_may_not_read_volumes_or_pods_goes_by_the_claim(cluster, metering: Metering, request) -> None:

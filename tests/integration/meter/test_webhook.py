@@ -23,7 +23,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.fakes.kube_apiserver import RESOURCES, FakeKubeApiserver, Served
 from tests.helpers.meter.evicting_meter import Connection
 from tests.helpers.meter.metered_cluster import MeteredCluster
-from tests.helpers.objects.builders import a_meter, a_metered_cluster, a_pod
+from tests.helpers.objects.builders import a_core, a_meter, a_metered_cluster, a_pod
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.waiting import until
 
@@ -144,6 +144,19 @@ async def test_kube_apiserver_decides_if_an_unknown_meter_cannot_be_read(replica
 
     with pytest.raises(ValueError, match="Meter pods"):
         await replica.review()
+
+
+async def test_kube_apiserver_decides_if_a_claim_that_loses_its_owner_cannot_be_checked(replica: Replica) -> None:
+    await replica.metered.api.have(a_meter("persistentvolumeclaims"))
+    claim = a_core("PersistentVolumeClaim", "data-db-0", replica.team)
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": "1", "controller": True}
+    owned = claim | {"metadata": claim["metadata"] | {"ownerReferences": [owner]}}
+    resource = {"version": "v1", "resource": "persistentvolumeclaims"}
+    update = partial(replica.review, resource=resource, operation="UPDATE", oldObject=owned)
+
+    assert code_of(await update(object=owned)) == 503
+    with pytest.raises(ValueError, match="Meter persistentvolumeclaims"):
+        await update(object=claim)
 
 
 async def test_an_object_in_another_version_is_refused_until_the_replica_catches_up(replica: Replica) -> None:
