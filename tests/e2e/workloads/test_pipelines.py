@@ -8,6 +8,7 @@ import shlex
 import shutil
 import signal
 import subprocess
+import sys
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,6 +18,7 @@ from urllib.request import ProxyHandler, Request, build_opener
 import pytest
 import yaml
 
+from apis.meta.encoding.codec import encode
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
@@ -49,6 +51,16 @@ c.JupyterHub.allow_named_servers = True
 c.JupyterHub.services = [dict(name="test", api_token="{token}")]
 c.JupyterHub.load_roles = [dict(name="test", services=["test"], scopes=["admin:servers"])]
 c.KubeSpawner.start_timeout = 600
+"""
+WITH_SIDECAR = """
+c.JupyterHub.tornado_settings = dict(slow_spawn_timeout=0)
+c.KubeSpawner.enable_user_namespaces = False
+c.KubeSpawner.namespace = "{namespace}"
+c.KubeSpawner.pod_name_template = "notebook"
+c.KubeSpawner.extra_containers = [dict(name="sidecar", image="sidecar")]
+c.KubeSpawner.port = {port}
+c.KubeSpawner.http_timeout = 600
+c.KubeSpawner.poll_interval = 1
 """
 
 
@@ -153,6 +165,22 @@ def spawn(port: int, user: str, name: str) -> str:
             return str(yaml.safe_load(error)["message"])
 
 
+@contextmanager
+def running_hub(cluster: RealCluster, directory: Path, kubeconfig: Path, settings: str = "") -> Iterator[int]:
+    """Runs JupyterHub with the guide's configuration and further settings, and yields the port of its API."""
+    ports = [reserved_port(cluster) for _ in range(3)]
+    configuration = example(PAGE, "jupyterhub") + HUB.format(*ports, token=TOKEN) + settings
+    (directory / "jupyterhub_config.py").write_text(configuration)
+    # JupyterHub would start its proxy in another process group, which would outlive the test.
+    command = (
+        f"configurable-http-proxy --ip 127.0.0.1 --port {ports[0]} --api-ip 127.0.0.1 --api-port {ports[2]} & "
+        "jupyterhub --Proxy.should_start=False"
+    )
+    with running(command, directory, {"KUBECONFIG": str(kubeconfig), "CONFIGPROXY_AUTH_TOKEN": TOKEN}) as log:
+        cluster.wait(lambda: "JupyterHub is now running" in log.read_text(), 300)
+        yield ports[1]
+
+
 @pytest.mark.skipif(not shutil.which("jupyterhub"), reason="jupyterhub is not on the PATH")
 def test_each_notebook_user_has_a_quota_and_a_readable_refusal(
     cluster: RealCluster, metering: Metering, tmp_path: Path, request: pytest.FixtureRequest
@@ -164,20 +192,70 @@ def test_each_notebook_user_has_a_quota_and_a_readable_refusal(
     cluster.kubectl(*shlex.split(example(PAGE, "existing-users"))[1:])
     metering.start()
     metering.enforce(a_meter(namespaceSelector={"matchLabels": {"quota.garden.sapcloud.io/metered": "true"}}))
-    ports = [reserved_port(cluster) for _ in range(3)]
-    (tmp_path / "jupyterhub_config.py").write_text(example(PAGE, "jupyterhub") + HUB.format(*ports, token=TOKEN))
-    # JupyterHub would start its proxy in another process group, which would outlive the test.
-    command = (
-        f"configurable-http-proxy --ip 127.0.0.1 --port {ports[0]} --api-ip 127.0.0.1 --api-port {ports[2]} & "
-        "jupyterhub --Proxy.should_start=False"
-    )
 
-    with running(command, tmp_path, {"KUBECONFIG": str(cluster.admin), "CONFIGPROXY_AUTH_TOKEN": TOKEN}) as log:
-        cluster.wait(lambda: "JupyterHub is now running" in log.read_text(), 300)
+    with running_hub(cluster, tmp_path, cluster.admin) as port:
         for user in ("ada", "bob"):
-            assert [spawn(ports[1], user, name) for name in ("first", "second")] == ["", ""]
-            refusal = spawn(ports[1], user, "third")
+            assert [spawn(port, user, name) for name in ("first", "second")] == ["", ""]
+            refusal = spawn(port, user, "third")
             assert mentions(refusal, "exceeded quota", "quotas/notebooks", "requests.cpu")
             assert "HTTP" not in refusal
             assert "webhook" not in refusal
             assert workloads(cluster, f"physics-{user}") == {f"physics-{user}/Notebook/{user}": "2"}
+
+
+def report_notebook(cluster: RealCluster, namespace: str, state: Object) -> None:
+    """Reports the state of the notebook's container, as a kubelet would. The sidecar keeps running."""
+    containers = [
+        {"name": name, "image": name, "state": own, "ready": "running" in own}
+        for name, own in (("notebook", state), ("sidecar", {"running": {}}))
+    ]
+    patch = encode({"status": {"phase": "Running", "podIP": "127.0.0.1", "containerStatuses": containers}}).decode()
+    cluster.kubectl("patch", "pod/notebook", "-n", namespace, "--subresource=status", "--patch", patch)
+
+
+def is_ready(port: int, user: str, name: str) -> bool:
+    request = Request(f"http://127.0.0.1:{port}/hub/api/users/{user}", headers={"Authorization": f"token {TOKEN}"})
+    with build_opener(ProxyHandler({})).open(request, timeout=60) as response:
+        return bool(yaml.safe_load(response)["servers"].get(name, {}).get("ready"))
+
+
+def start_notebook(cluster: RealCluster, namespace: str, port: int) -> str:
+    """Starts Ada's notebook on a node, and returns its pod's uid once JupyterHub can reach it."""
+    cluster.wait(lambda: not spawn(port, "ada", "lab"))
+    cluster.kubectl("wait", "-n", namespace, "pod/notebook", "--for=create", "--timeout=100s")
+    binding = a_core("Binding", "notebook", namespace, target={"name": "node"})
+    cluster.kubectl("create", "-f-", stdin=encode(binding))
+    report_notebook(cluster, namespace, {"running": {}})
+    cluster.wait(lambda: is_ready(port, "ada", "lab"))
+    return str(cluster.get("pod/notebook", "-n", namespace)["metadata"]["uid"])
+
+
+@pytest.mark.skipif(not shutil.which("jupyterhub"), reason="jupyterhub is not on the PATH")
+def test_a_hub_with_only_its_role_starts_a_notebook_with_a_sidecar_again(
+    cluster: RealCluster, metering: Metering, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
+    team = metering.team({"pods": "1"})
+    (namespace,) = team.namespaces
+    request.addfinalizer(lambda: cluster.kubectl("delete", "pods", "--all", "-n", namespace, "--force"))
+    cluster.kubectl("label", "namespace", namespace, "quota.garden.sapcloud.io/metered=true")
+    resources = "--resource=pods,persistentvolumeclaims,secrets,services,events"
+    cluster.kubectl("create", "role", "hub", "-n", namespace, "--verb=get,list,watch,create,delete", resources)
+    cluster.kubectl("create", "rolebinding", "hub", "-n", namespace, "--role=hub", "--user=hub")
+    metering.start()
+    metering.enforce(team.meter())
+    kubeconfig = cluster.kubeconfig("hub", cluster.users.client("hub"))
+    # There is no kubelet, so a plain web server answers in the notebook's place.
+    notebook_port = reserved_port(cluster)
+    (empty := tmp_path / "notebook").mkdir()
+
+    with (
+        running(f"{sys.executable} -m http.server --bind 127.0.0.1 {notebook_port}", empty, {}),
+        running_hub(
+            cluster, tmp_path, kubeconfig, WITH_SIDECAR.format(namespace=namespace, port=notebook_port)
+        ) as port,
+    ):
+        first = start_notebook(cluster, namespace, port)
+        report_notebook(cluster, namespace, {"terminated": {"exitCode": 0}})
+        cluster.wait(lambda: not cluster.get("pods", "-n", namespace)["items"], 60)
+
+        assert start_notebook(cluster, namespace, port) != first
