@@ -1,16 +1,13 @@
 # shellcheck shell=bash disable=SC2034
 # Installs the programs that the tests need, and puts them on the PATH. Source it from the repository's root.
-# It sets $kube to the folder with Kubernetes' programs, and $newest_python to an interpreter.
+# It sets $kube to the folder with Kubernetes' programs.
 # Set $with_node to false beforehand to leave out the image's etcd.
 export CI=true
 export PIP_USER=0
-# Debian's own Python: the oldest that the README promises, and a quarter faster than a plain build from source.
-export PYTHON=/usr/bin/python3
 
 if [[ $EUID -eq 0 ]]; then
     missing=()
     need() { command -v "$1" >/dev/null || missing+=("${@:2}"); }
-    "$PYTHON" -c 'import ensurepip' 2>/dev/null || missing+=(python3 python3-venv ca-certificates)
     # The etcd that hack/setup gives to users of this Debian. The tests of storage run on it too.
     need etcd etcd-server
     need etcdctl etcd-client
@@ -21,7 +18,6 @@ if [[ $EUID -eq 0 ]]; then
     need prometheus prometheus
     need prometheus-alertmanager prometheus-alertmanager
     need chromedriver chromium chromium-driver
-    need npm npm
     need buildah buildah
     need debootstrap debootstrap
     need ip iproute2
@@ -31,7 +27,6 @@ if [[ $EUID -eq 0 ]]; then
         apt-get update -qq
         DEBIAN_FRONTEND=noninteractive apt-get install -qq -o Dpkg::Use-Pty=0 --no-install-recommends "${missing[@]}" >/dev/null
     fi
-    npm install --global --ignore-scripts --loglevel=error axe-core@4.14.1 >/dev/null
 fi
 
 # Prints the folder with the programs of a conda-forge environment, which it creates once: conda_bin NAME PACKAGE...
@@ -43,7 +38,9 @@ conda_bin() {
 tools=(kubernetes-helm=4.2.0 flux=2.8.8 terraform=1.15.5 terraform-provider-kubernetes=3.1.0)
 deployment_tools=$(conda_bin "tools-$(cksum <<<"${tools[*]}" | cut -d' ' -f1)" "${tools[@]}")
 kube=$(conda_bin kubernetes-1.34.3 kubernetes-{server,client}=1.34.3)
-newest_python=$(conda_bin python-3.14 python=3.14)/python
+PYTHON=$(conda_bin "python-$(<.python-version)" "python=$(<.python-version)")/python
+export PYTHON
+nodejs=$(conda_bin nodejs-26 nodejs=26)
 # The validator of FOCUS files needs Python 3.12. Its folder comes last, so that this Python hides no other.
 focus=$(conda_bin focus-validator-2.2.1 python=3.12 pip)
 if [[ ! -x $focus/focus-validator ]]; then
@@ -51,12 +48,12 @@ if [[ ! -x $focus/focus-validator ]]; then
 fi
 actionlint=$(conda_bin actionlint actionlint=1.7.12 shellcheck)
 oauth2_proxy=$(conda_bin oauth2-proxy-7.15.1 oauth2-proxy=7.15.1)
-export PATH="$deployment_tools:$PATH:$kube:$focus:$actionlint:$oauth2_proxy"
-# Version 8 of the OIDC provider is the last that runs on Debian 12's Node.js.
-export NODE_PATH=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/oidc-provider-8.8.1/node_modules
+export PATH="$deployment_tools:$nodejs:$PATH:$kube:$focus:$actionlint:$oauth2_proxy"
+export NODE_PATH=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/oidc-provider-9.17.0/node_modules
 if [[ ! -d $NODE_PATH/oidc-provider ]]; then
-    npm install --prefix "$(dirname "$NODE_PATH")" --ignore-scripts --loglevel=error oidc-provider@8.8.1 >/dev/null
+    npm install --prefix "$(dirname "$NODE_PATH")" --ignore-scripts --loglevel=error oidc-provider@9.17.0 >/dev/null
 fi
+npm install --global --ignore-scripts --loglevel=error axe-core@4.14.2 >/dev/null
 if ${with_node:-true} && [[ $EUID -eq 0 ]]; then
     # Tests take the first etcd on the PATH, which should be the one that the image ships.
     shipped_etcd=$(tests/node/image.sh etcd)

@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.x"]
+        python: ["3.14", "3.x"]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:

@@ -100,7 +100,14 @@ def test_serving_needs_no_test_tools_and_nothing_is_installed_twice(clone: Clone
 
 
 def test_an_unusable_interpreter_is_refused_instead_of_replaced(clone: Clone) -> None:
-    assert "PYTHON=/no/python is not a Python 3.11" in clone.refusal(PYTHON="/no/python")
+    assert "PYTHON=/no/python is not a Python 3.14" in clone.refusal(PYTHON="/no/python")
+    assert not (clone.root / ".venv").exists()
+
+
+def test_an_old_python_is_refused_with_a_way_to_get_a_new_one(clone: Clone) -> None:
+    clone.add_program("python3", "#!/bin/sh\nexit 1")
+
+    assert "uv python install 3.14" in clone.refusal()
     assert not (clone.root / ".venv").exists()
 
 
