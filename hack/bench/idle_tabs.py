@@ -38,7 +38,7 @@ def tables(checkout: Path, other: Path | None, company: Company, tabs: int, roun
         cluster = site.join_cluster()
         for home in homes:
             cluster.appoint_lead(_LEAD, home)
-        browser = running.enter_context(browsing([site.program("quotaapi"), "ui", *site.connection_flags(_LEAD)]))
+        browser = running.enter_context(browsing([*site.command("quotaapi"), "ui", *site.connection_flags(_LEAD)]))
         _refresh(site, browser, homes)
         return site, browser
 

@@ -1,7 +1,7 @@
 """A kube-apiserver in front of a site's server. A stand-alone server would let everyone see everything."""
 
 import json  # noqa: TID251 -- a comparison must not depend on this checkout's codec
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -38,12 +38,12 @@ class RegisteredCluster(Cluster):
         self.bind(ADMINISTRATOR, "cluster-admin")
 
     @contextmanager
-    def serving(self, name: str, flags: Sequence[str]) -> Iterator[Server]:
+    def serving(self, name: str, flags: Sequence[str], environment: Mapping[str, str]) -> Iterator[Server]:
         """Runs the server, and yields it once kube-apiserver forwards requests to it."""
         store = self._store
         url = f"https://127.0.0.1:{self._port}"
         command = [*self._serve_command(self._program, self._port, store), *flags]
-        with servers.process(command, store.directory / "server.log", f"{url}/readyz") as pid:
+        with servers.process(command, store.directory / "server.log", f"{url}/readyz", environment) as pid:
             wait("the group is served", lambda: servers.is_healthy(f"{self.api.url}/apis/{API_VERSION}"))
             yield Server(name, pid, url, store.directory, store, ())
 

@@ -14,6 +14,7 @@ from base64 import b64encode
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 
 from hack.bench.workloads import CUSTOM_SHOOTS, SHOOTS, Object, Workload
@@ -24,6 +25,9 @@ TOKEN = "bench-token"  # noqa: S105 -- for temporary servers on loopback
 KUBERNETES_VERSION = "1.34.3"
 _START_SECONDS = 120
 _VERIFY_SECONDS = 600
+_CERTIFICATE_LIFETIME = timedelta(days=90)
+"""The trial program's server is up to two months ahead."""
+
 AS_IN_THE_IMAGE = {"MALLOC_MMAP_THRESHOLD_": "262144", "MALLOC_TRIM_THRESHOLD_": "8388608"}
 
 
@@ -155,8 +159,8 @@ def kube_apiserver(workloads: Sequence[Workload] = (CUSTOM_SHOOTS,)) -> Iterator
         directory = store.directory
         port = reserved_port()
         url = f"https://127.0.0.1:{port}"
-        proxies = Authority(directory, "proxies")
-        proxy = proxies.client("front-proxy-client")
+        proxies = Authority(directory, "proxies", valid=_CERTIFICATE_LIFETIME)
+        proxy = proxies.client("front-proxy-client", valid=_CERTIFICATE_LIFETIME)
         signer = proxies.client("service-accounts")
         command = [
             *(str(kube_apiserver_binary()), *_shared_flags(store)),

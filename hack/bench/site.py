@@ -12,7 +12,7 @@ import subprocess
 import time
 from base64 import b64encode
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
@@ -38,11 +38,18 @@ class Site:
     """An etcd and a stand-alone server that knows the Namespaces in `namespaces`.
 
     Both run until the ExitStack `running` is closed. etcd starts with a copy of the data directory `data`, if there is
-    one. `figures` collects the measurements by name, with one value for each round.
+    one. `figures` collects the measurements by name, with one value for each round. `environment` has variables for
+    the server and for each `command`.
     """
 
     def __init__(
-        self, name: str, checkout: Path, running: ExitStack, namespaces: Sequence[Object] = (), data: Path | None = None
+        self,
+        name: str,
+        checkout: Path,
+        running: ExitStack,
+        namespaces: Sequence[Object] = (),
+        data: Path | None = None,
+        environment: Mapping[str, str] | None = None,
     ) -> None:
         self.name = name
         self.figures: dict[str, list[float]] = defaultdict(list)
@@ -50,6 +57,7 @@ class Site:
         self._checkout = checkout
         self._running = running
         self._namespaces = namespaces
+        self._environment = environment or {}
         self._cluster: RegisteredCluster | None = None
         self.etcd = running.enter_context(servers.etcd(past_days.ETCD_FLAGS, data=data))
         self._serving = running.enter_context(ExitStack())
@@ -130,7 +138,7 @@ class Site:
         self._compact()
         self.wait_quiet()
         etcd_before = self.etcd.cpu_seconds()
-        command = [self.program("quotaapi"), "verify", "--continue", f"--etcd-servers={self.etcd.url}"]
+        command = [*self.command("quotaapi"), "verify", "--continue", f"--etcd-servers={self.etcd.url}"]
         with subprocess.Popen(command, stdout=subprocess.DEVNULL) as child:
             _, status, usage = os.wait4(child.pid, 0)
         if status:
@@ -173,9 +181,16 @@ class Site:
 
     def _serve(self, *flags: str) -> Server:
         if self._cluster:
-            return self._serving.enter_context(self._cluster.serving(self.name, (*_SERVER_FLAGS, *flags)))
+            return self._serving.enter_context(
+                self._cluster.serving(self.name, (*_SERVER_FLAGS, *flags), self._environment)
+            )
         server = servers.quotaapi_on(
-            self.etcd, self.name, self._checkout, self._namespaces, flags=(*_SERVER_FLAGS, *flags)
+            self.etcd,
+            self.name,
+            self._checkout,
+            self._namespaces,
+            flags=(*_SERVER_FLAGS, *flags),
+            environment=self._environment,
         )
         return self._serving.enter_context(server)
 
@@ -191,8 +206,10 @@ class Site:
         (count,) = re.findall(r"^quotaapi_resync_rounds_total (\S+)", metrics, re.MULTILINE)
         return int(float(count))
 
-    def program(self, name: str) -> str:
-        return str(self._checkout / ".venv/bin" / name)
+    def command(self, name: str) -> list[str]:
+        """Returns the command line that starts one of the checkout's programs."""
+        variables = (f"{variable}={value}" for variable, value in self._environment.items())
+        return ["env", *variables, str(self._checkout / ".venv/bin" / name)]
 
     def connection_flags(self, person: Person) -> Sequence[str]:
         return (

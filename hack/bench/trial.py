@@ -28,6 +28,8 @@ _VIEWS = {
         *(f"/quotas/{SHARE}/bind", f"/namespaces/{FIRST_PROJECT}/end-access?account={ACCOUNT}"),
         *("requests -n garden-1", "show -A", "expiring -A", f"show {SHARE}", "report -A -o focus"),
         *(f"report --quota {TOTAL} --by {grouping}" for grouping in ("cluster", "item", "workload")),
+        *(f"GET {API}/bills?quota={TOTAL}&groupBy=item{limit}" for limit in ("", "&limit=20000")),
+        *(f"/bill?quota={TOTAL}&by=item", "/bill?export=focus"),
         *_ONE_PROJECT,
     ),
     _MEMBER: (f"/?namespace={FIRST_PROJECT}", f"show -n {FIRST_PROJECT}"),
@@ -54,7 +56,7 @@ def install(program: TrialProgram, data: Path, checkouts: Mapping[str, Path], ru
     """Starts each checkout behind a kube-apiserver, with a copy of the program's `data`."""
 
     def start(name: str, stack: ExitStack) -> Site:
-        site = Site(name, checkouts[name], stack, program.manifests(), data)
+        site = Site(name, checkouts[name], stack, program.manifests(), data, program.environment)
         site.join(RegisteredCluster).bind(_MEMBER, "quotaapi:view", _MEMBER.home)
         return site
 
@@ -88,7 +90,7 @@ def _operations(site: Site) -> dict[str, float]:
     """Returns the CPU seconds of each operation, including the server's and etcd's, until they are idle again."""
 
     def run(*arguments: str) -> float:
-        return servers.cpu_seconds_of([site.program("quotaapi"), *arguments])
+        return servers.cpu_seconds_of([*site.command("quotaapi"), *arguments])
 
     def send(path: str, patch: dict[str, object]) -> float:
         site.request("PATCH", path, patch)

@@ -47,6 +47,7 @@ class Authority:
         strict: bool = True,
         identifiers: bool = True,
         parent: Authority | None = None,
+        valid: timedelta = timedelta(days=1),
     ) -> None:
         """Creates a CA. Unless it is `strict`, Go accepts it, but Python 3.13's default context does not.
 
@@ -60,7 +61,7 @@ class Authority:
         self._key = ec.generate_private_key(ec.SECP256R1())
         subject = _subject(name, ())
         issuer = parent._cert.subject if parent else subject
-        builder = _builder(subject, issuer, self._key.public_key(), identifiers=identifiers).add_extension(
+        builder = _builder(subject, issuer, self._key.public_key(), valid, identifiers=identifiers).add_extension(
             x509.BasicConstraints(ca=True, path_length=None), critical=True
         )
         if strict:
