@@ -6,6 +6,7 @@ import pytest
 
 from apis.garden.v1beta1.common.fields import MAX_METRICS
 from apis.meta.errors import StatusError
+from quotaapi.quotaserver.reports.bill import pages as bill_pages
 from quotaapi.quotaserver.reports.bill import report
 from quotaapi.quotaserver.reports.bill.query import BillQuery
 from quotaapi.quotaserver.reports.scope import ReportScope
@@ -43,6 +44,7 @@ async def test_a_page_with_many_amounts_ends_early_and_loses_no_row(world: World
     world.wait(days=2)
     (whole,) = await world.pages("bills", rows)
     monkeypatch.setattr(report, "MAX_PAGE_BYTES", max_bytes)
+    monkeypatch.setattr(bill_pages, "MAX_PAGE_BYTES", max_bytes)
 
     pages = await world.pages("bills", rows)
 
