@@ -164,3 +164,21 @@ def test_a_budget_says_that_its_forecast_is_at_the_current_rate(site) -> None:
     page = Reader(site.url, SPONSOR, "/quotas/garden-trial/aws")
 
     page.shows(".budget li", "Forecast", f"{3 * 24 * 31:,}", "at the current rate")
+
+
+@pytest.mark.slow
+def test_the_bill_of_many_projects_opens_by_namespace_and_links_to_its_items(tmp_path) -> None:
+    clock = SetClock(tmp_path / "now", START)
+    projects = [f"project-{number}" for number in range(51)]
+    with installed(tmp_path, program=clock.program()) as site:
+        site.have(a_priced_profile(small="1", gp2="0"), a_quota(name="aws", metrics={"cpu": "200"}))
+        site.have(*(a_binding(namespace=project, quotas=["aws"]) for project in projects))
+        site.have(*(a_shoot("dev", 1, namespace=project) for project in projects))
+        clock.set(NOW)
+
+        page = Reader(site.url, ADMIN, BILL)
+
+        page.shows("main table tr", "project-0", "72.00")
+        assert "Machines of type small" not in fetch("GET", site.url + BILL, ADMIN).text
+        assert "by=item" in fetch("GET", site.url + BILL, ADMIN).text
+        Reader(site.url, ADMIN, f"{BILL}&by=item").shows("#items tr", "Machines of type small", "project-0/dev")
