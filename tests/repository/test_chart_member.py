@@ -74,3 +74,12 @@ def test_only_the_reader_groups_are_bound(values: Object, groups: list[str] | No
     subjects = [subject for obj in objects.values() for subject in obj.get("subjects", ())]
     bound = [subject["name"] for subject in subjects if subject["kind"] == "Group"]
     assert bound == (["system:authenticated"] if groups is None else groups)
+
+
+@pytest.mark.parametrize("values", [TRIAL, MEMBER], ids=["hub", "member"])
+def test_on_gke_the_readers_must_be_named(values: Object) -> None:
+    gke = "--kube-version=v1.34.1-gke.1829001"
+
+    assert mentions(helm(values, gke).stderr, "GKE", "readerGroups")
+    for groups in ([], ["staff"]):
+        assert helm(values | {"readerGroups": groups}, gke).returncode == 0

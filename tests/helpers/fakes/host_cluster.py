@@ -59,6 +59,7 @@ class Cluster:
         self._applied_at: dict[str, str] = defaultdict(self._next)
         self.statuses: dict[str, Object] = {}
         self.aggregates = True
+        self.git_version = "v1.34.1"
         self.clock_error = 0
         self.status = 0
         self.accepts: set[str] | None = None
@@ -193,7 +194,7 @@ class Cluster:
     async def _answer(self, request: web.BaseRequest) -> web.StreamResponse:
         if request.path == "/version":
             date = formatdate(datetime.now(UTC).timestamp() + self.clock_error, usegmt=True)
-            return web.json_response({}, headers={"Date": date})
+            return web.json_response({"gitVersion": self.git_version}, headers={"Date": date})
         parts = request.path.strip("/").split("/")
         what = next(
             (p for p in (TOKEN_REVIEWS, ACCESS_REVIEWS, EVENTS, "secrets", "configmaps", *KINDS) if p in parts),
