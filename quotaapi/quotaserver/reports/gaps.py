@@ -26,6 +26,8 @@ async def find_gaps(
 
     If `namespaces` is None, it returns all gaps. They are not merged yet.
     """
+    if not only_ongoing:
+        await sources.check_for_restore()
     # Read these without yielding, because a gap moves from one record to another when it ends.
     heartbeats = sources.cached(HEARTBEATS)
     retired = sources.cached(RETIRED_HEARTBEATS)

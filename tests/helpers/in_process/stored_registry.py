@@ -117,6 +117,7 @@ async def a_stored_registry(
     }
     metered = MeteredClusterReader(stack.reader, resolver, namespaces, clock)
     sources = ReportSources(
+        check_for_restore=partial(asyncio.sleep, 0),  # Nothing can restore the memory backend's revisions.
         reader=stack.reader,
         transactor=stack.transactor,
         backend=backend,
