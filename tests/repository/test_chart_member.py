@@ -4,7 +4,7 @@ import pytest
 
 from quotaapi.cli.register.chart import OWNER
 from tests.helpers.facts import mentions
-from tests.helpers.server.chart import Object, helm, rendered
+from tests.helpers.server.chart import TRIAL, Object, helm, rendered
 
 HUB = {"url": "https://hub.example.com:7443/prefix", "kubeconfig": "first"}
 MEMBER: Object = {

@@ -249,5 +249,6 @@ def test_the_cause_is_printed_first_and_only_what_was_checked_is_ok(capsys) -> N
         "Jobs",
         "Spreading",
         "Network access",
+        "Reader groups",
         "Workloads",
     ]
