@@ -3,6 +3,7 @@
 import pytest
 import yaml
 
+from apis.garden.v1beta1.gardener.secretbindings import PROFILE_LABEL
 from tests.helpers.facts import mentions
 from tests.helpers.server.chart import run
 from tests.helpers.server.process import ROOT
@@ -35,6 +36,20 @@ def test_a_project_can_have_another_share() -> None:
     assert [binding["quotas"][1]["name"] for binding in bindings] == ["large", "trial-project"]
 
 
+def test_a_namespace_has_its_labels_and_outlives_its_release() -> None:
+    namespace, _ = objects('projects: [{namespace: a, group: a, labels: {cost-center: "007"}}]', "namespaces")
+
+    assert namespace["metadata"]["labels"] == {"cost-center": "007"}
+    assert namespace["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
+
+
+@pytest.mark.parametrize(("account", "profile"), [("{}", "sky"), ("{profile: gcp}", "gcp"), ('{profile: ""}', None)])
+def test_a_binding_names_its_cloud_profile(account: str, profile: str | None) -> None:
+    (binding,) = objects(f"{RED}\naccount: {account}")
+
+    assert binding["metadata"].get("labels", {}).get(PROFILE_LABEL) == profile
+
+
 @pytest.mark.parametrize("group", ["1234567", "no", "cn=red,ou=teams"])
 def test_a_group_in_quotes_stays_as_it_is(group: str) -> None:
     _, members = objects(f'projects: [{{namespace: a, group: "{group}"}}]', "namespaces")
@@ -55,6 +70,9 @@ def test_a_group_in_quotes_stays_as_it_is(group: str) -> None:
         ("projects: [{namespace: no, group: a}]", ["namespace", "quotes"]),
         ("projects: [{namespace: a, group: [red, blue]}]", ["group", "one name"]),
         ("projects: [{namespace: a, group: cn=red,ou=teams}]", ["ou=teams", "quotes"]),
+        ("projects: [{namespace: a, group: a, labels: [team]}]", ["project 1", "labels must look like"]),
+        ("projects: [{namespace: a, group: a, labels: {cost-center: 007}}]", ["label cost-center", "quotes"]),
+        ("projects: [{namespace: a, group: a, labels: {team: }}]", ["label team", "value"]),
         ("projects: [{namespace: a, group: a, shares: large}]", ["unknown key shares"]),
         ("projects: [{namespace: a, group: a}, {namespace: a, group: b}]", ["project 2", "already"]),
         ("projects: [{namespace: garden-trial, group: a}]", ["garden-trial", "Secret"]),
