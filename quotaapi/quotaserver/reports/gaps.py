@@ -26,13 +26,11 @@ async def find_gaps(
 
     If `namespaces` is None, it returns all gaps. They are not merged yet.
     """
-    if not only_ongoing:
-        await sources.check_for_restore()
+    gaps = [] if only_ongoing else await sources.restore_gaps()
     # Read these without yielding, because a gap moves from one record to another when it ends.
     heartbeats = sources.cached(HEARTBEATS)
     retired = sources.cached(RETIRED_HEARTBEATS)
     ended = () if only_ongoing else sources.cached(GAPS)
-    gaps: list[Gap] = []
     async for part in in_parts([*heartbeats, *await _expected_again(sources, retired)]):
         gaps += _within(namespaces, (gap for record in part for gap in Heartbeat.of_record(record).gaps(now)))
     async for part in in_parts(ended):

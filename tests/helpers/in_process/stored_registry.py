@@ -117,7 +117,7 @@ async def a_stored_registry(
     }
     metered = MeteredClusterReader(stack.reader, resolver, namespaces, clock)
     sources = ReportSources(
-        check_for_restore=partial(asyncio.sleep, 0),  # Nothing can restore the memory backend's revisions.
+        restore_gaps=lambda: asyncio.sleep(0, []),  # Only etcd has the log that reveals a restore.
         reader=stack.reader,
         transactor=stack.transactor,
         backend=backend,

@@ -7,7 +7,6 @@ import pytest
 
 from apis.meta.types.times import format_rfc3339
 from quotaapi.__main__ import main
-from tests.helpers.clients.api import Api
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.snapshots import restore_snapshot, save_snapshot
 from tests.helpers.facts import mentions
@@ -28,9 +27,16 @@ def clock(tmp_path: Path) -> SetClock:
     return SetClock(tmp_path / "clock", BACKUP)
 
 
-async def create_a_shoot(server: ServerProcess) -> None:
-    async with server.client() as session:
-        await Api(session).have(a_profile(), a_quota(), a_binding(quotas=["quota"]), a_shoot())
+def create(server: ServerProcess, obj: dict) -> None:
+    namespace = obj["metadata"].get("namespace")
+    collection = (f"namespaces/{namespace}/" if namespace else "") + f"{obj['kind'].lower()}s"
+    response = server.request("POST", collection, obj)
+    assert response.ok, response.text
+
+
+def create_a_shoot(server: ServerProcess) -> None:
+    for obj in (a_profile(), a_quota(), a_binding(quotas=["quota"]), a_shoot()):
+        create(server, obj)
 
 
 def gaps(server: ServerProcess, day: str = "2026-12-01") -> list[dict]:
@@ -49,10 +55,10 @@ def gaps(server: ServerProcess, day: str = "2026-12-01") -> list[dict]:
 
 
 @pytest.mark.parametrize(("save", "load"), [("backup", "restore"), ("export", "import")])
-async def test_restored_data_has_a_gap_and_an_outage_adds_none(tmp_path: Path, clock: SetClock, save, load) -> None:
+def test_restored_data_has_a_gap_and_an_outage_adds_none(tmp_path: Path, clock: SetClock, save, load) -> None:
     file = str(tmp_path / "saved")
     with ServerProcess(tmp_path / "old", program=clock.program()) as server:
-        await create_a_shoot(server)
+        create_a_shoot(server)
         assert main([save, file, f"--data-dir={server.data_dir}"]) == 0
     clock.set(RESTORE)
     assert main([load, file, f"--data-dir={tmp_path / 'new'}"]) == 0
@@ -68,17 +74,16 @@ async def test_restored_data_has_a_gap_and_an_outage_adds_none(tmp_path: Path, c
             assert gaps(server) == expected
 
 
-async def test_running_servers_list_the_gap_of_etcds_own_restore(
+def test_running_servers_list_the_gap_of_etcds_own_restore(
     tmp_path: Path, clock: SetClock, own_etcd: EtcdProcess
 ) -> None:
     with (
         clock.server(tmp_path / "first", own_etcd.endpoint) as first,
         clock.server(tmp_path / "second", own_etcd.endpoint) as second,
     ):
-        await create_a_shoot(first)
+        create_a_shoot(first)
         save_snapshot(own_etcd, tmp_path / "saved")
-        async with first.client() as session:
-            await Api(session).have(a_shoot(name="lost"))
+        create(first, a_shoot(name="lost"))
         own_etcd.kill()
         own_etcd.start()
         assert gaps(first, "2026-11-30") == gaps(second, "2026-11-30") == []
