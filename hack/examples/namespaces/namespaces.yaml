@@ -1,4 +1,5 @@
-# In a cluster, apply this before the examples with Shoots. A stand-alone server needs no namespaces.
+# In a cluster, create these before the examples with Shoots. A stand-alone server needs no namespaces.
+# Use `kubectl create`, because `kubectl apply` can remove the labels of a namespace that already exists.
 ---
 apiVersion: v1
 kind: Namespace

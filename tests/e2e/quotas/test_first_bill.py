@@ -58,6 +58,8 @@ def test_the_installation_guide_ends_with_a_bill(cluster: RealCluster) -> None:
 
     cluster.wait(lambda: costs_per_hour(cluster, "shop", "12"))
     cluster.wait(lambda: "COST" in cluster.shell(example(INSTALL, "report")))
+    cluster.shell(example(INSTALL, "price").replace('"60"', '"61"'))
+    assert [price["perHour"] for price in cluster.get("meter", "pods")["spec"]["prices"]] == ["60"]
 
 
 def test_an_external_customer_uses_an_allocation_and_pays_the_surcharge(cluster: RealCluster) -> None:

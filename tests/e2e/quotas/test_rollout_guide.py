@@ -165,6 +165,9 @@ def test_thirty_teams_get_quotas_that_are_enforced_one_at_a_time(
     assert example(PAGE, "manifest") in written.decode()
 
     terminal.follow("apply")
+    (suggest,) = (line.removeprefix("$ ") for line in example(PAGE, "suggest").splitlines() if "quota suggest" in line)
+    terminal.run(suggest)
+    assert (clone / "quotas.yaml").read_bytes() == written, "repeating the command loses no quota"
     terminal.follow("exceed")
     warned = ("quotas/vision", "Deployment/train", "Warn")
     cluster.wait(lambda: pods_of_vision(cluster) == 7)

@@ -219,7 +219,7 @@ async def test_the_only_member_keeps_each_database_without_a_log_and_the_guide_r
         (tmp_path / "kept.db").write_bytes(databases[0])
         add_checksum = example("docs/tasks/etcd.md", "add-checksum")
         members.run("sh", "-ec", f'cd "$FOLDER"; {add_checksum}', FOLDER=str(tmp_path)).check_returncode()
-        snapshot = (tmp_path / "quotaapi.db").read_bytes()
+        snapshot = (tmp_path / "kept-snapshot.db").read_bytes()
         members.run("sh", str(CHART / "etcd/restore"), stdin=snapshot, PAUSED="true").check_returncode()
         members.start(name)
         await until(members.are_ready, seconds=90)
