@@ -12,6 +12,7 @@ from admission.quota.model.spending import millis_of
 from apis.garden.storage_keys import HEARTBEATS, NAMESPACE_LEDGERS, resource_prefix
 from quotaapi.quotaserver.newest_time import newest_time
 
+QUOTAS = resource_prefix("quotas")
 TIMES = [datetime(2026, 1, 1, tzinfo=UTC) + timedelta(days=days) for days in range(3)]
 
 
@@ -20,9 +21,9 @@ def test_heartbeats_ledgers_and_quotas_all_count(heard, charged, created, monkey
     monkeypatch.setattr(Heartbeat, "of_record", lambda _record: Mock(heard=heard))
     books = Books(millis_of(charged), {}, Owners()).encode()
     records = {
-        HEARTBEATS: [Mock()],
-        NAMESPACE_LEDGERS: [Mock(header=Mock(books=books)), Mock(header=Mock(books=None))],
-        resource_prefix("quotas"): [Mock(object=lambda: {"metadata": {"creationTimestamp": created.isoformat()}})],
+        HEARTBEATS: [Mock(key=HEARTBEATS)],
+        NAMESPACE_LEDGERS: [Mock(key=NAMESPACE_LEDGERS, header=Mock(books=stored)) for stored in (books, None)],
+        QUOTAS: [Mock(key=QUOTAS, object=lambda: {"metadata": {"creationTimestamp": created.isoformat()}})],
     }
 
     assert newest_time(Mock(cached=records.get)) == TIMES[-1]
