@@ -27,8 +27,9 @@ NODE_POOLS = ("spot", "standard")
 ROOTS = ("root-1", "root-2", "root-3")
 CHILDREN = ("child-1", "child-2", "child-3")
 CHILD_NAMESPACE = "garden-teams"
-BOUND = {"each": "project", "all": "secret"}
-"""The quotas that bindings refer to, as a mapping from name to scope."""
+TOTALS = {"aws": "aws-total", "gcp": "gcp-total"}
+"""Each namespace has a binding for each of these cloud accounts. The values are the accounts' totals."""
+SHARES = ("small", "medium", "large")
 
 _MERGE = {"Content-Type": "application/merge-patch+json"}
 _AMPLE = {"cpu": "1000000000", "cost": "1000000000"}
@@ -56,12 +57,16 @@ class RandomCompany:
             self._installation.label(namespace, {"department": "research", "team": "vision"})
         await self._installation.apis[0].have(
             _profile(cents=10),
-            *(self._budgeted(a_quota(name=name, scope=scope)) for name, scope in BOUND.items()),
+            *(self._budgeted(a_quota(name=name, scope="secret")) for name in TOTALS.values()),
+            *(self._budgeted(a_quota(name=name, scope="project")) for name in SHARES),
             self._budgeted(a_quota(name=ROOTS[0], scope="shared", selects={})),
             self._child(CHILDREN[0], ROOTS[0]),
-            *(a_binding(namespace=namespace, quotas=BOUND) for namespace in NAMESPACES),
-            *(a_shoot("a", 1, namespace=namespace) for namespace in NAMESPACES),
         )
+        for name, account, share in zip("ab", TOTALS, SHARES, strict=False):
+            await self._installation.apis[0].have(
+                *(a_binding(name=account, namespace=own, quotas=[TOTALS[account], share]) for own in NAMESPACES),
+                *(a_shoot(name, 1, namespace=own, binding=account) for own in NAMESPACES),
+            )
 
     async def look(self) -> Cluster:
         """Returns a snapshot of the objects that currently exist."""
@@ -84,6 +89,24 @@ class RandomCompany:
                 status = self._pod_status(running, claim["status"]["node"]["labels"][0]["value"])
                 path = f"{path_of(claim)}/{claim['metadata']['name']}/status"
                 assert await self._send("pod repriced", "PATCH", path, {"status": status}) == 200
+
+    async def meter_shoots(self) -> None:
+        """Gives each Shoot with an odd size a running claim, as its meter would. No server may be down."""
+        api = self._installation.apis[0]
+        shoots = {shoot["metadata"]["uid"]: shoot for shoot in await api.items("Shoot")}
+        for claim in await api.items("QuotaClaim"):
+            if "shootRef" in claim["spec"] and shoots.pop(claim["spec"]["shootRef"]["uid"], None) is None:
+                await self._send("shoot's claim deleted", "DELETE", f"{path_of(claim)}/{claim['metadata']['name']}")
+        for uid, shoot in shoots.items():
+            cloud = shoot["spec"]["cloud"]
+            if cloud["aws"]["workers"][0]["autoScalerMax"] % 2:
+                name, namespace = (shoot["metadata"][key] for key in ("name", "namespace"))
+                fields = {"objectRef": {"cluster": f"in-{name}"}, "shootRef": {"name": name, "uid": uid}}
+                claim = a_claim(f"in-{name}", {}, namespace=namespace, binding=cloud["secretBindingRef"]["name"])
+                claim["spec"] |= fields
+                assert await self._send("shoot metered", "POST", path_of(claim), claim) == 201
+                status = {"status": self._pod_status({"cpu": "3"}, NODE_POOLS[0])}
+                assert await self._send("pod started", "PATCH", f"{path_of(claim)}/in-{name}/status", status) == 200
 
     def _pod_status(self, running: dict[str, str], pool: str) -> Object:
         prices = MeterPrices({"prices": self._pod_prices})
@@ -186,11 +209,12 @@ class RandomCompany:
         await self._send("price changed", "PATCH", "cloudprofiles/aws", {"spec": spec})
 
     async def _change_binding(self, namespace: str) -> None:
-        quotas = self._chance.sample(sorted(BOUND), self._chance.randint(0, len(BOUND)))
-        binding = a_binding(namespace=namespace, quotas=quotas)
+        account = self._chance.choice(sorted(TOTALS))
+        quotas = [name for name in (TOTALS[account], self._chance.choice(SHARES)) if self._chance.random() < 0.8]
+        binding = a_binding(name=account, namespace=namespace, quotas=quotas)
         if await self._send("binding created", "POST", path_of(binding), binding) == 409:
             patch = {"quotas": binding["quotas"]}
-            await self._send("binding changed", "PATCH", f"{path_of(binding)}/binding", patch)
+            await self._send("binding changed", "PATCH", f"{path_of(binding)}/{account}", patch)
 
     async def _change_workload(self, namespace: str) -> None:
         chance = self._chance
@@ -198,9 +222,11 @@ class RandomCompany:
         name = chance.choice("ab")
         metric = "cpu" if kind == "pod" else chance.choice(("cpu", "cost", "example.com/seats"))
         metrics = {metric: f"{chance.randint(1, 10**6)}m"}
-        workload = a_claim(name, metrics, namespace=namespace, binding="binding" if name == "a" else None)
+        # A binding can't be changed, so `b` only moves to the other account by being deleted and created again.
+        account = "aws" if name == "a" else chance.choice(sorted(TOTALS))
+        workload = a_claim(name, metrics, namespace=namespace, binding=account if name == "a" else None)
         if kind == "shoot":
-            workload = a_shoot(name, chance.randint(1, 9), namespace=namespace)
+            workload = a_shoot(name, chance.randint(1, 9), namespace=namespace, binding=account)
         elif kind == "pod":
             reference = {"cluster": chance.choice(CLUSTERS), "resource": "pods"}
             workload = a_claim(f"pod-{name}", metrics, namespace=namespace, binding=None, objectRef=reference)

@@ -85,8 +85,6 @@ class _Day:
     exact: Amounts = field(default_factory=dict)
     quantities: dict[Item, Fraction] = field(default_factory=lambda: defaultdict(Fraction))
     is_pinned: bool = False
-    always_bound_to: frozenset[str] | None = None
-    """The quotas with bindings that covered everything that ran in a namespace, or None if nothing has run."""
 
     @property
     def spent(self) -> Amounts:
@@ -116,8 +114,6 @@ class SpendingOracle:
         self.corrections: list[_Correction] = []
         self._rates: dict[Account, Amounts] = {}
         self._items: dict[Account, list[tuple[Item, Fraction]]] = defaultdict(list)
-        self._bindings: dict[Account, list[frozenset[str]]] = defaultdict(list)
-        """For each workload that runs in a namespace, the quotas that apply to it through its binding."""
         self._budgets: dict[tuple[Quota, str, date], Amounts] = defaultdict(dict)
         """The spending that counts against each budget, keyed by quota, namespace and first day of the period."""
 
@@ -133,16 +129,14 @@ class SpendingOracle:
                 self.owners[account] = Owners(_remaining(owners.quotas, selectors), owners.labels)
         self._rates = defaultdict(dict)
         self._items.clear()
-        self._bindings.clear()
         for workload in cluster.workloads:
             namespace = workload["metadata"]["namespace"]
             rate = rate_of(workload, cluster.profile)
             add(self._rates[Account(namespace)], rate)
-            self._items[Account(namespace)] += _items_of(workload, cluster)
-            bound = list(_bound_quotas(workload, cluster))
-            if "objectRef" not in workload["spec"] or workload["status"].get("running"):
-                self._bindings[Account(namespace)].append(frozenset(quota.name for quota in bound))
-            for quota in bound:
+            items = list(_items_of(workload, cluster))
+            self._items[Account(namespace)] += items
+            for quota in _bound_quotas(workload, cluster):
+                self._items[Account(namespace, quota.name)] += items
                 self.owners[Account(namespace, quota.name)] = Owners(frozenset([quota]), {})
                 add(self._rates[Account(namespace, quota.name)], rate)
         for (account, day), stored in self.days.items():
@@ -160,23 +154,47 @@ class SpendingOracle:
                 add(day.exact, spent)
                 for item, quantity in self._items[account]:
                     day.quantities[item] += quantity * hours
-                for names in self._bindings[account]:
-                    day.always_bound_to = names if day.always_bound_to is None else day.always_bound_to & names
                 self._count_against_budgets(self.owners[account], account.namespace, today, spent)
             self.now = end
 
-    def correct(self, correction: Object) -> None:
+    def hourly_items(self, account: Account) -> Fraction:
+        """Returns the hourly cost of an account's line items."""
+        return sum((item.unit_price * quantity for item, quantity in self._items[account]), Fraction())
+
+    def bound_quotas(self, namespace: str, day: date) -> list[Quota]:
+        """Returns the quotas with bindings under which a namespace has spent anything on a day."""
+        return sorted(
+            quota
+            for (account, when), found in self.days.items()
+            if (account.namespace, when) == (namespace, day) and account.bound_to and found.spent
+            for quota in found.owners.quotas
+        )
+
+    def needs_quotas(self, correction: Object) -> bool:
+        """Reports whether a Correction of one metric would reach an account that only had a part of the spending."""
         namespace, day, amounts = _terms(correction)
+        ((metric, amount),) = amounts.items()
+        whole = self.net(Account(namespace), day).get(metric, Fraction())
+        parts = (self.net(Account(namespace, quota.name), day) for quota in self.bound_quotas(namespace, day))
+        reached = (part.get(metric, Fraction()) for part in parts if amount > 0 or metric in part)
+        return amount != -whole and any(whole - part >= Fraction(1, 100) for part in reached)
+
+    def correct(self, correction: Object) -> None:
+        """Books a Correction. If it has `spec.quotas`, they must all be quotas with bindings."""
+        namespace, day, amounts = _terms(correction)
+        named = list(map(_name, correction["spec"]["quotas"])) if "quotas" in correction["spec"] else None
         shares = {}
         for (account, when), found in self.days.items():
-            if (account.namespace, when) == (namespace, day) and found.spent:
+            is_chosen = named is None or account.bound_to in named
+            if (account.namespace, when) == (namespace, day) and found.spent and (is_chosen or not account.bound_to):
                 net = self.net(account, day)
                 share = total(
                     [{metric: max(amount, -net.get(metric, Fraction())) for metric, amount in amounts.items()}]
                 )
                 shares[account] = share, found.owners
                 found.is_pinned = not account.bound_to
-                self._count_against_budgets(found.owners, namespace, day, share)
+                if is_chosen:
+                    self._count_against_budgets(found.owners, namespace, day, share)
         self.corrections.append(_Correction(correction["metadata"]["name"], day, self.now.date(), shares))
 
     def _count_against_budgets(self, owners: Owners, namespace: str, day: date, spent: Amounts) -> None:
@@ -226,7 +244,7 @@ class SpendingOracle:
         return {
             (Row(account.namespace, day), item): round_down(quantity, 10**9)
             for (account, day), found in self.days.items()
-            if not quota or quota in {*(owner.name for owner in found.owners.quotas), *(found.always_bound_to or ())}
+            if (quota in {owner.name for owner in found.owners.quotas} if quota else not account.bound_to)
             for item, quantity in found.quantities.items()
         }
 
@@ -268,12 +286,14 @@ def _items_of(workload: Object, cluster: Cluster) -> Iterator[tuple[Item, Fracti
         yield Item(name, "machines", "small", number(machine["pricePerHour"])), machines
         yield (Item(name, f"storage.{volume['class']}", "gp2", number(volume["pricePerGiHour"])), 10 * machines)
         return
+    shoot = spec.get("shootRef", {}).get("name")
+    place = f"{workload['metadata']['namespace']}/{shoot}" if shoot else spec.get("objectRef", {}).get("cluster")
     unpaid = dict(workload["status"].get("running", {}))
     for price in cluster.pod_prices:
         metric = price["metric"]
         pool = price.get("nodeLabels", {}).get("pool", "")
         if metric in unpaid and pool in ("", workload["status"]["node"]["labels"][0]["value"]):
-            item = Item(spec["objectRef"]["cluster"], metric, pool, number(price["perHour"]))
+            item = Item(place, metric, pool, number(price["perHour"]))
             yield item, number(unpaid.pop(metric)) / (2**30 if price.get("per") == "1Gi" else 1)
 
 

@@ -1,7 +1,7 @@
 """A quarter of random events on two replicas that are killed. The bill and all budgets equal an independent sum.
 
 The clock stands still while the events of one moment happen, all at once. Before it moves on, the test waits until the
-leader has followed the new labels, selectors and prices. So the oracle needs no times from the servers.
+leader has followed the new labels, selectors, prices and bindings. So the oracle needs no times from the servers.
 
 A longer run takes several minutes, and is left out of CI. Select it with `-m exhaustive`.
 """
@@ -20,7 +20,7 @@ from apis.garden.storage_keys import NAMESPACE_LEDGERS, namespace_of_ledger, res
 from tests.helpers.clients.api import Api, Object
 from tests.helpers.etcd.backend import open_backend
 from tests.helpers.etcd.inspection import assert_exact
-from tests.helpers.meter.random_company import CLUSTERS, NAMESPACES, RandomCompany
+from tests.helpers.meter.random_company import CLUSTERS, NAMESPACES, TOTALS, RandomCompany
 from tests.helpers.meter.spending_oracle import (
     METRICS,
     Account,
@@ -36,7 +36,13 @@ from tests.helpers.meter.spending_oracle import (
 )
 from tests.helpers.objects.builders import an_object
 from tests.helpers.server.set_clock import SetClock
-from tests.helpers.server.timed_installation import TimedInstallation, budget_spent, read_bill, timed_installation
+from tests.helpers.server.timed_installation import (
+    QUOTA_NAMESPACE,
+    TimedInstallation,
+    budget_spent,
+    read_bill,
+    timed_installation,
+)
 from tests.helpers.waiting import until
 
 START = datetime(2031, 12, 20, 9, tzinfo=UTC)
@@ -45,6 +51,7 @@ END = START + timedelta(days=92)
 OUTAGE = datetime(2032, 2, 5, tzinfo=UTC), datetime(2032, 2, 19, tzinfo=UTC)
 """No server runs between these times."""
 GROUPINGS = ("namespace", "label:team", "quota")
+ACCOUNTS = [f"{QUOTA_NAMESPACE}/{name}" for name in TOTALS.values()]
 WORKLOADS_AT_ONCE = 6
 TOLERANCE = Fraction(1, 10**4)
 """A hundredth of a cent. The hourly cost of a pod is rounded up to a billionth."""
@@ -101,6 +108,7 @@ class Quarter:
 
     async def settle(self) -> Cluster:
         """Shows the oracle what exists, and waits until the leader has caught up with that."""
+        await self.company.meter_shoots()
         await self.company.reprice_pods()
         cluster = await self.company.look()
         self.oracle.observe(cluster)
@@ -111,6 +119,13 @@ class Quarter:
         async with open_backend([self._installation.etcd_url]) as store:
             ledgers = (await store.range(NAMESPACE_LEDGERS)).records
             shoots = (await store.range(resource_prefix("shoots"))).records
+            usages = (await store.range(resource_prefix("quotausages"))).records
+        for usage in usages:
+            obj = usage.object()
+            account = Account(obj["metadata"]["namespace"], "{namespace}/{name}".format_map(obj["spec"]["quotaRef"]))
+            known = sum(Fraction(int(amount), 10**9) for _, amount in (usage.header.items or {}).values())
+            if abs(known - self.oracle.hourly_items(account)) > TOLERANCE:
+                return False
         for ledger in ledgers:
             owners = self.oracle.owners[Account(namespace_of_ledger(ledger.key))]
             stored = ledger.object()
@@ -140,9 +155,21 @@ class Quarter:
         refused = await self._api.request("POST", "corrections", correction(-too_much))
         assert refused.status == 422, refused
         accepted = correction(self.chance.choice((-nanos, -self.chance.randint(1, nanos), nanos)))
+        if self.oracle.needs_quotas(accepted):
+            refused = await self._api.request("POST", "corrections", accepted)
+            assert refused.causes == [("spec.quotas", "FieldValueRequired")], refused
+            accepted["spec"]["quotas"] = self._one_account(row)
+            self.company.seen["account named"] += 1
         answer = await self._api.request("POST", "corrections", accepted)
         assert answer.status == 201, answer
         self.oracle.correct(accepted)
+
+    def _one_account(self, row: Row) -> list[Object]:
+        """Returns references to at most one total and one share that a namespace has used on a day."""
+        quotas = self.oracle.bound_quotas(row.name, row.date)
+        self.chance.shuffle(quotas)
+        by_scope = {quota.is_per_namespace: quota.name.partition("/")[2] for quota in quotas}
+        return [{"namespace": QUOTA_NAMESPACE, "name": name} for name in by_scope.values()]
 
     async def compare_bills(self) -> None:
         for group_by in GROUPINGS:
@@ -152,7 +179,7 @@ class Quarter:
             self._past[group_by] = self._clock.now.date(), rows
         quota = self.chance.choice(sorted({row.name for row in self.oracle.bill("quota") if row.name}))
         await self._compare_bill(self.chance.choice(GROUPINGS[:2]), quota)
-        for scope in ("", quota):
+        for scope in dict.fromkeys(("", quota, *ACCOUNTS)):
             await self._compare_items(scope)
             await self._compare_clusters(scope)
         await self._compare_past_items()
@@ -165,6 +192,9 @@ class Quarter:
         by_day = await read_bill(self._api, query | {"interval": "day"})
         rows = {_row(row): spent for row in by_day["rows"] if (spent := amounts_of(row["spent"]))}
         assert rows == expected, query
+        for row in by_day["rows"]:
+            if row["name"] in ACCOUNTS and "correction" not in row:
+                assert amounts_of(row["exclusive"]) == amounts_of(row["spent"]), row
         summed = await read_bill(self._api, query)
         for name in {row.name for row in expected} | {row["name"] for row in summed["rows"]}:
             found = total(amounts_of(row["spent"]) for row in summed["rows"] if row["name"] == name)
@@ -260,7 +290,9 @@ async def test_the_bill_and_all_budgets_equal_an_independent_sum(
     tmp_path: Path, own_etcd_url: str, count: int, kills: int
 ) -> None:
     clock = SetClock(tmp_path / "clock", START)
-    async with timed_installation(tmp_path, own_etcd_url, [clock.program()] * 2) as installation:
+    async with timed_installation(
+        tmp_path, own_etcd_url, [clock.program()] * 2, arguments=["--resync-interval=1s"]
+    ) as installation:
         quarter = Quarter(installation, clock, seed=1)
         times = moments(quarter.chance, count)
         killed_at = quarter.chance.sample(times, kills)
@@ -280,6 +312,7 @@ async def test_the_bill_and_all_budgets_equal_an_independent_sum(
     for choice in ("spot", "small"):
         assert len({item.unit_price for item in items if item.choice == choice}) > 1
     assert quarter.company.seen["budget compared"] > count
+    assert all(quarter.company.seen[event] for event in ("account named", "binding changed", "shoot metered"))
     assert len(quarter.oracle.corrections) > count / 2
     assert_exact(own_etcd_url, "--history")
 
