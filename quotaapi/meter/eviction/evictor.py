@@ -170,7 +170,8 @@ class Evictor:
         end = format_rfc3339(announced_time(notice, claim.eviction if claim else None, given_at))
         message = (
             f"{_spent_text(target.cause)}. This pod will be evicted at {end}, unless the budget is raised or renews "
-            "before then. Save your work, or ask for more with `kubectl quota request --budget`"
+            "before then. Save your work, or ask for more with "
+            f"`kubectl quota request --quota {target.cause.quota} --budget`"
             f"{directions(self._context, target.pod.namespace)}"
         )
         event = pod_api.pod_event(target.pod, target.uid, pod_api.NOTICE, message, given_at)

@@ -130,6 +130,7 @@ def _spent(quota: RawAppliedQuota, to_the_hub: str) -> Iterator[SpentBudget]:
             # The text has no amounts, because each change to it is a write to every waiting Workload.
             explanation = (
                 f"The {metric} budget of quota {name} is spent, and {renewal}. To get more, "
-                f"use `kubectl quota request NAME --budget {metric}=AMOUNT --reason TEXT`{contact}{to_the_hub}."
+                f"use `kubectl quota request NAME --quota {name} --budget {metric}=AMOUNT --reason TEXT`"
+                f"{contact}{to_the_hub}."
             )
             yield SpentBudget(canonical_metric(metric) or metric, explanation, renews_at)

@@ -1,6 +1,6 @@
 """Asks the server the questions of "Would it fit?", and reads what is needed to show its answer."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.gardener.secretbindings import quotas_of
@@ -49,3 +49,8 @@ def usable_bindings(bindings: Sequence[Object], applied: Sequence[RawAppliedQuot
         for binding in bindings
         if not is_terminating(binding) and (applied is None or existing.issuperset(quotas_of(binding)))
     }
+
+
+def are_alike(bindings: Iterable[Object]) -> bool:
+    """Reports whether bindings all have the same quotas, so that a check needn't ask which of them is meant."""
+    return len({frozenset(quotas_of(binding)) for binding in bindings}) < 2

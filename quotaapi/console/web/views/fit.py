@@ -41,7 +41,10 @@ async def cluster(visit: Visit) -> Screen:
     stored = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace)) or ()
     bindings = verdicts.usable_bindings(stored, applied)
     sees_profiles = bool(offers) or await visit.may("list", "cloudprofiles")
-    return Screen("fit", bindings=bindings, offers=offers, sees_profiles=sees_profiles, **answer)
+    must_choose = not verdicts.are_alike(bindings.values())
+    return Screen(
+        "fit", bindings=bindings, must_choose=must_choose, offers=offers, sees_profiles=sees_profiles, **answer
+    )
 
 
 async def _answer(
@@ -125,6 +128,8 @@ def _built(form: Form, offers: Mapping[str, Object]) -> Object:
     The region, zone and version are placeholders. The API requires them, but they don't affect the quota
     usage.
     """
+    if not form["binding"]:
+        raise ConsoleError.at("binding", "Choose the binding that the cluster would use")
     kind, _, binding = form["binding"].partition("/")
     profile, _, rest = form["machine"].partition("/")
     provider, _, machine = rest.partition("/")

@@ -34,6 +34,9 @@ from quotaapi.kube.listing import list_all
 _UNLESS_LOCAL: Final = "unless-local:"
 """Marks a binding in the form that only applies if some amount isn't one of `_local_metrics`."""
 
+_UNCHOSEN: Final = "?"
+"""Stands for the binding until the user has chosen one, if the bindings have different quotas."""
+
 
 async def amounts(visit: Visit) -> Screen:
     """Shows the forms that check whether pods, or other amounts, would fit within a namespace's quotas."""
@@ -55,6 +58,7 @@ async def amounts(visit: Visit) -> Screen:
         pod_metrics=fit_questions.pod_fields(_restricted(selecting)),
         other_metrics=sorted(others),
         bindings=bindings if bound else {},
+        default_binding=next(iter(bindings), "") if verdicts.are_alike(bindings.values()) else _UNCHOSEN,
         unless_local=_UNLESS_LOCAL if _local_metrics(applied) else "",
         has_bindings=bool(stored),
         **answer,
@@ -81,6 +85,8 @@ def _binding(form: Form, applied: Sequence[RawAppliedQuota], bindings: Mapping[s
     if binding.startswith(_UNLESS_LOCAL):
         entered = fit_questions.about_amounts(form).usage.keys() - {COST, CLAIM_COUNT}
         binding = "" if entered and entered <= _local_metrics(applied) else binding.removeprefix(_UNLESS_LOCAL)
+    if binding == _UNCHOSEN:
+        raise ConsoleError.at("binding", "Choose the binding that these amounts are for, or None")
     if binding not in ("", *bindings):
         raise ConsoleError.at("binding", "This binding has been changed or deleted. Choose one again")
     return binding

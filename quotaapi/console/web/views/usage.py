@@ -149,7 +149,13 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "claims"))
     claims = await object_reader.findable(visit, visit.query.get("claims", ""), scope, object_reader.CLAIMS)
     quota_namespaces = {quota_of(quota).namespace for quota in applied}
-    budgets = tightest_budgets(applied_budgets(applied, visit.clock()))
+    headrooms = headroom_by_binding(applied, bindings if complete else ())
+    # Each cloud account has its own budgets.
+    budgets = {
+        (budget.quota_name, budget.metric): budget
+        for headroom in headrooms
+        for budget in tightest_budgets(applied_budgets(headroom.quotas, visit.clock()))
+    }
     present = await present_usage.of_namespace(visit, namespace) if applied else None
     refusals, urgent = await enforcement.refusals(visit, RefusalQuery(namespace=namespace))
     return Screen(
@@ -157,17 +163,15 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         namespace=namespace,
         quotas=applied,
         in_use=present.total if present else None,
-        budget_charts=await budget_charts.of_budgets(visit, budgets),
+        budget_charts=await budget_charts.of_budgets(visit, budgets.values()),
         refusals=refusals,
         urgent=urgent,
         evictions=await enforcement.evictions(visit, applied, namespace=False),
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
         history=await charts.of_namespace(visit, namespace, applied),
-        headroom_by_binding=[
-            (headroom, grants_of(headroom, requests))
-            for headroom in headroom_by_binding(applied, bindings if complete else ())
-        ],
-        to_request=quota_to_request(headroom_by_binding(applied, bindings if complete else ())),
+        headroom_by_binding=[(headroom, grants_of(headroom, requests)) for headroom in headrooms],
+        to_request=quota_to_request(headrooms),
+        has_several_accounts=sum(bool(headroom.bindings) and not headroom.closed for headroom in headrooms) > 1,
         bindings=bindings,
         complete=complete,
         missing=missing_quotas(bindings, applied) if complete else [],

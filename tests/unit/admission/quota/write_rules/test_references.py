@@ -59,10 +59,12 @@ def test_a_refusal_says_where_its_quotas_lie_after_the_words_of_a_resource_quota
 
     assert one.value.message.endswith(
         "exceeded quota: project, requested: cpu=2, used: cpu=8, limited: cpu=8 "
-        "(quota garden-trial/project); to get more, use `kubectl quota request`"
+        "(quota garden-trial/project); to get more, use `kubectl quota request --quota garden-trial/project`"
     )
     assert "cpus=20 (quotas garden-trial/project, garden-trial/secret); " in both.value.message
-    assert both.value.message.endswith("use `kubectl quota request`, and ask the owner of secret")
+    assert both.value.message.endswith(
+        "use `kubectl quota request --quota garden-trial/project`, and ask the owner of secret"
+    )
 
 
 def test_a_quota_in_use_is_not_deleted(simulator: QuotaSimulator) -> None:
