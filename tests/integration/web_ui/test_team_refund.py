@@ -107,3 +107,18 @@ def test_a_part_of_a_name_leads_to_the_quota(site) -> None:
 
 def test_a_credit_without_an_amount_points_to_the_full_refund(site) -> None:
     assert "Full refund" in reviewed(site, TEAM[0], "2026-11", Type="credit").error_at("Amount")
+
+
+@pytest.mark.parametrize("kind", ["credit", "charge"])
+@pytest.mark.parametrize("team", ["label=team=vision", "quota=research/vision"])
+def test_a_teams_invoice_offers_its_namespaces_for_an_amount(site, team: str, kind: str) -> None:
+    page = Reader(site.url, ADMIN, f"/bill?{team}&from=2026-12-18&to=2026-12-18")
+    page.press("Credit a team")
+    assert sorted(filter(None, page.choices("Which of its namespaces"))) == TEAM
+
+    page.fill({"Which of its namespaces": TEAM[1], "Type": kind, "Amount": "1", "Reason": "Outage"})
+    page.press("Review the correction")
+
+    page.shows("#effect h2", TEAM[1], "2026-12-18")
+    page.press(CONFIRM)
+    assert (TEAM[1], 1 if kind == "credit" else -1) in credited(site, "2026-12-18")
