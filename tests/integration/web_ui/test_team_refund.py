@@ -122,3 +122,21 @@ def test_a_teams_invoice_offers_its_namespaces_for_an_amount(site, team: str, ki
     page.shows("#effect h2", TEAM[1], "2026-12-18")
     page.press(CONFIRM)
     assert (TEAM[1], 1 if kind == "credit" else -1) in credited(site, "2026-12-18")
+
+
+def test_an_undo_is_called_that_and_marks_its_credit(site) -> None:
+    page = reviewed(site, TEAM[0], "2026-12-16", Type="credit", Amount="2")
+    page.press(CONFIRM)
+    (credit,) = site.api("GET", "corrections?fieldSelector=spec.date=2026-12-16").json()["items"]
+    name = credit["metadata"]["name"]
+    page.press(f"Undo {name}")
+    page.fill({"Reason": "Wrong team"})
+
+    page.press("Review the correction")
+
+    page.shows("#effect li", "Undo", "+2.00")
+    page.press(CONFIRM)
+    assert any(text.startswith("Undo") for text in page.texts("tr") if "Wrong team" in text)
+    corrected = Reader(site.url, ADMIN, f"/bill?namespace={TEAM[0]}&from=2026-12-16&to=2026-12-16")
+    corrected.shows("#later li", "Outage", "undone")
+    corrected.shows("#later li", "Wrong team", f"undoes {name}")

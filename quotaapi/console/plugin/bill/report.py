@@ -282,7 +282,8 @@ def _correction_text(row: BillRow) -> str:
     if (correction := row.correction) is None:
         return ""
     where = "" if correction.namespace == row.name else f" in {correction.namespace}"
-    return f"Correction for {correction.period.name}{where}, by {correction.created_by}: {correction.reason}"
+    author = f"{correction.created_by}{correction.undone_note}"
+    return f"{correction.title} for {correction.period.name}{where}, by {author}: {correction.reason}"
 
 
 def metric_heading(metric: str, unit: PlainUnit, among: Sequence[str] = ()) -> str:

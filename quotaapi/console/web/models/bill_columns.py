@@ -25,7 +25,7 @@ def item_columns(bill: Bill) -> Columns:
 
     def name(row: BillRow) -> Cell:
         if row.correction:
-            return Cell("Correction", note=_correction_note(bill, row, row.correction))
+            return Cell(row.correction.title, note=_correction_note(bill, row, row.correction))
         return Cell(row.name, note="" if row.item else "Cost without a listed price")
 
     def of_item(cell: Callable[[LineItem], Cell]) -> Callable[[BillRow], Cell]:
@@ -49,7 +49,8 @@ def group_columns(bill: Bill, metrics: Sequence[str], name_cell: Callable[[str],
 
     def name(row: BillRow) -> Cell:
         if row.correction:
-            text = f"{group_name(bill, row)} (correction)" if bill.groups_namespaces else "Correction"
+            title = row.correction.title
+            text = f"{group_name(bill, row)} ({title.lower()})" if bill.groups_namespaces else title
             return Cell(text, note=_correction_note(bill, row, row.correction))
         if bill.groups_namespaces:
             return name_cell(row.name)
@@ -116,8 +117,7 @@ def _correction_note(bill: Bill, row: BillRow, correction: Correction) -> str:
     when = f"{first:%B %Y}" if correction.period.kind else day_text(first, bill.today)
     is_obvious = correction.namespace in (row.name, bill.namespace)
     place = "" if is_obvious else f" in {correction.namespace}"
-    undone = " (undone)" if correction.undone_by else ""
-    return f"For {when}{place}, by {correction.created_by}{undone}: {correction.reason}"
+    return f"For {when}{place}, by {correction.created_by}{correction.undone_note}: {correction.reason}"
 
 
 def _amount_columns(bill: Bill, metrics: Sequence[str]) -> Columns:
