@@ -140,3 +140,18 @@ def test_an_undo_is_called_that_and_marks_its_credit(site) -> None:
     corrected = Reader(site.url, ADMIN, f"/bill?namespace={TEAM[0]}&from=2026-12-16&to=2026-12-16")
     corrected.shows("#later li", "Outage", "undone")
     corrected.shows("#later li", "Wrong team", f"undoes {name}")
+
+
+@pytest.mark.parametrize(
+    ("fields", "label", "fact"),
+    [
+        ({"Amount": "0.00"}, "Amount", "above 0"),
+        ({"Amount": "999999"}, "Amount", "at most"),
+        ({"Amount": "1", "Reason": "  "}, "Reason", "Enter"),
+    ],
+)
+def test_a_slip_is_explained_in_the_forms_own_words(site, fields: dict[str, str], label: str, fact: str) -> None:
+    error = reviewed(site, TEAM[0], "2026-12-14", Type="credit", **fields).error_at(label)
+
+    assert fact in error
+    assert "value" not in error
