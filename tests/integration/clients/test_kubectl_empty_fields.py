@@ -4,6 +4,8 @@ from copy import deepcopy
 
 import pytest
 
+from apis.meta.encoding.codec import decode_json, encode
+from apis.meta.fieldmanager.apply import LAST_APPLIED
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_meter, a_profile, a_quota, a_shoot, a_worker, an_object
@@ -89,3 +91,23 @@ def test_a_profile_that_loses_its_gpus_lets_none_past_the_limit(kubectl, namespa
             assert is_about(kubectl.error(*command, "-f", "-", objects=[manifest]), "is forbidden", field)
 
     assert mentions(kubectl.error("create", "-f", "-", objects=[shoot("second", 50)]), "exceeded quota", "gpu")
+
+
+def test_a_restored_copy_may_have_an_empty_field_in_its_annotation(kubectl, namespace, tmp_path) -> None:
+    quota = a_quota(name="q", namespace=namespace)
+    quota["spec"].pop("clusterLifetimeDays", None)
+    kubectl.output("apply", "-f", "-", objects=[quota])
+    kubectl.output("apply", "-f", "-", objects=[emptied(quota, ("spec", "clusterLifetimeDays"))])
+    stored = decode_json(kubectl.output("get", "squota/q", "-n", namespace, "-o", "json").encode()).value
+    kubectl.output("delete", "-f", "-", objects=[quota])
+    annotations = stored["metadata"]["annotations"]
+    assert "null" in annotations[LAST_APPLIED]
+    quota["metadata"] |= {"annotations": annotations, "labels": {"velero.io/restore-name": "monday"}}
+    file = tmp_path / "copy.json"
+    file.write_bytes(encode(quota))
+
+    # Without --raw, kubectl would write the annotation again.
+    path = f"/apis/{quota['apiVersion']}/namespaces/{namespace}/quotas"
+    created = decode_json(kubectl.output("create", "--raw", path, "-f", str(file)).encode()).value
+
+    assert created["spec"] == stored["spec"]
