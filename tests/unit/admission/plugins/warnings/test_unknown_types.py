@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from typing import Any
+from unittest.mock import AsyncMock
 
 from admission.attributes import CreateAttributes, UpdateAttributes
 from admission.plugins.warnings.unknown_types import MAX_WARNINGS, UnknownTypeWarnings
@@ -49,7 +50,7 @@ async def warnings(profiles: Profiles, obj: Object, old: Object | None = None, s
         if old is None
         else UpdateAttributes(resource, "ns", "a", UserInfo("alice"), obj, old, subresource)
     )
-    await UnknownTypeWarnings(profiles).validate(attributes)
+    await UnknownTypeWarnings(profiles, AsyncMock()).validate(attributes)
     return attributes.warnings
 
 
