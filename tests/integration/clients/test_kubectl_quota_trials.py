@@ -62,13 +62,13 @@ def test_a_member_sees_the_next_expirations(trials: ServerProcess) -> None:
     assert not any("deleted" in line for line in quota(trials, "-n", "cy"))
 
 
-def test_each_namespace_has_one_series_with_its_next_expiration(trials: ServerProcess) -> None:
+def test_each_namespace_has_one_series_for_each_quota_with_its_next_expiration(trials: ServerProcess) -> None:
     pattern = r"^quotaapi_shoot_next_expiration_timestamp_seconds\{(.*)\} (\S+)$"
     series = dict(re.findall(pattern, trials.request("GET", "/metrics").text, re.MULTILINE))
 
-    labels = 'quota="share",quota_namespace="garden-trial",workload_namespace="{}"'.format
-    assert series.keys() == set(map(labels, ("ann", "bob", "di", "eve")))
-    assert float(series[labels("ann")]) == (NOW + timedelta(hours=52)).timestamp()
+    labels = 'quota="{}",quota_namespace="garden-trial",workload_namespace="{}"'.format
+    assert series.keys() == {labels(name, own) for name in ("share", "total") for own in ("ann", "bob", "di", "eve")}
+    assert float(series[labels("share", "ann")]) == (NOW + timedelta(hours=52)).timestamp()
 
 
 def test_the_sponsor_sees_the_projects_ranked_by_their_usage(trials: ServerProcess) -> None:
