@@ -17,6 +17,7 @@ from datetime import datetime
 
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
+from apis.garden.v1beta1.quotas.period import Period
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 
@@ -42,6 +43,12 @@ def deadlines_of(annotations: Annotations) -> Deadlines:
             namespace, name = quota.split("/")
             found[QuotaRef(namespace, name)] = parse_rfc3339(time)
     return found
+
+
+def renews_before(period: Period, spent_at: datetime, deadline: datetime) -> bool:
+    """Returns whether a budget that is spent at `spent_at` renews in time to cancel `deadline`."""
+    renewal = period.renewal(spent_at)
+    return renewal is not None and renewal <= deadline
 
 
 def regular_expiration(annotations: Annotations) -> str | None:

@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 FAR = "2999-01-01T00:00:00Z"
 
-SPENT = {"metrics": {"cpu": "1m"}, "whenSpent": "Expire"}
+SPENT = {"metrics": {"cpu": "1m"}, "period": "Once", "whenSpent": "Expire"}
 """A budget that a Shoot spends within seconds."""
 
 

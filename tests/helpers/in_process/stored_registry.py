@@ -5,7 +5,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from admission.attributes import Attributes
@@ -127,6 +127,7 @@ async def a_stored_registry(
         workloads=WorkloadRecorder(stack.reader, stack.transactor, ViewCache(), clock),
         dependencies=dependencies,
         pacer=Pacer(lambda _seconds: asyncio.sleep(0)),
+        lifetime_grace=timedelta(days=1),
         billing_labels=BILLING_LABELS,
     )
     computed = computed_kinds(

@@ -297,7 +297,8 @@ def test_the_pages_say_that_a_user_chose_the_date(site, project: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "spec", [{"clusterLifetimeDays": 2}, {"budget": {"metrics": {"cpu": "1m"}, "whenSpent": "Expire"}}]
+    "spec",
+    [{"clusterLifetimeDays": 2}, {"budget": {"metrics": {"cpu": "1m"}, "period": "Once", "whenSpent": "Expire"}}],
 )
 def test_the_pages_name_no_choice_if_the_cluster_expires_before_it(site, project: str, spec: Object) -> None:
     chosen = choose_date(site, project, day=3)

@@ -67,7 +67,7 @@ def charged_columns(
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
         *([_BINDING] if not rows or any(row.binding for row in rows) else ()),
         *amounts,
-        TableColumn("expires", "Expires", lambda row: Cell(row.expires), "expiry"),
+        TableColumn("expires", "Expires", lambda row: Cell(row.expires, note=row.ends_early), "expiry"),
     ]
 
 

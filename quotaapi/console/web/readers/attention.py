@@ -6,20 +6,22 @@ of one topic instead.
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.cluster_reports import uncontrolled_devices
 from apis.garden.v1beta1.quotas.appliedquota import with_currency
 from apis.garden.v1beta1.quotas.quota import parent_of
+from apis.garden.v1beta1.reports.groupings import BY_OBJECT
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
-from quotaapi.console.model.charged import once_each
+from quotaapi.console.client.calls import if_readable
+from quotaapi.console.model.charged import of_usage_row, once_each
 from quotaapi.console.model.limits import applied_budgets, is_shared
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.evictions import read_evictions
 from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.readers.recent_refusals import read_latest, summarize
-from quotaapi.console.readers.usage_reports import UsageQuery
+from quotaapi.console.readers.usage_reports import UsageQuery, read_usage
 from quotaapi.console.text.names import full_name, quota_name_of
 from quotaapi.console.web.models import attention
 from quotaapi.console.web.models.attention import MAX_LISTED, Item, Topic
@@ -66,7 +68,7 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
     short = {budget.quota_name for budget in budgets if budget.falls_short}
     evictions = await read_evictions(visit, [quota for quota in quotas if full_name(quota) in short])
     requests = await quota_reader.requests_for(visit, overview.own) or []
-    scopes = (UsageQuery(quota=QuotaRef.to(quota)) for quota in quotas)
+    scopes = [UsageQuery(quota=QuotaRef.to(quota)) for quota in quotas]
     expiring = await _expiring(visit, scopes if only_own else [UsageQuery()])
     may_bind = await visit.may("create", "secretbindings")
     clusters = await metered_clusters(visit)
@@ -89,7 +91,7 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
         *attention.meter_items(meters, clusters),
         *attention.device_items(uncontrolled_devices(meters, clusters)),
     )
-    return _chosen(visit, items, expiring.cut_off, missing_refusals)
+    return _chosen(visit, items, expiring, missing_refusals)
 
 
 async def _quotas_above(visit: Visit, quotas: Sequence[RawQuota]) -> dict[str, RawAppliedQuota | None]:
@@ -128,20 +130,30 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
         *attention.expiring_items(expiring.objects, now),
         *attention.unenforced_items(applied),
     )
-    return _chosen(visit, items, expiring.cut_off, missing_refusals)
+    return _chosen(visit, items, expiring, missing_refusals)
 
 
-async def _expiring(visit: Visit, scopes: Iterable[UsageQuery]) -> ChargedObjects:
-    """Returns the objects in any of the scopes that have an expiration time. Pods never have one."""
+async def _expiring(visit: Visit, scopes: Sequence[UsageQuery]) -> ChargedObjects:
+    """Returns the objects in any of the scopes that end within a week. Pods never expire.
+
+    If one report covers them all, it only returns the first ones, and counts the others. Several reports can overlap.
+    """
+    before = visit.clock() + attention.WEEK
+    if len(scopes) == 1:
+        query = replace(scopes[0], group_by=BY_OBJECT, ends_before=before, limit=MAX_LISTED)
+        if report := await if_readable(read_usage(visit, query)):
+            later = report.remainder.row_count if report.remainder else 0
+            return ChargedObjects(once_each(map(of_usage_row, report.rows)), only_counted=later)
     queries = (object_reader.CLUSTERS, object_reader.PLAIN_CLAIMS)
-    found = [await object_reader.charged(visit, scope, queries, expiring=True) for scope in scopes]
+    found = [await object_reader.charged(visit, replace(scope, ends_before=before), queries) for scope in scopes]
     objects = once_each(obj for part in found for obj in part.objects)
     return ChargedObjects(objects, sorted({noun for part in found for noun in part.cut}))
 
 
-def _chosen(visit: Visit, found: Iterable[Item], cut_off: str, missing_refusals: str) -> Attention:
+def _chosen(visit: Visit, found: Iterable[Item], expiring: ChargedObjects, missing_refusals: str) -> Attention:
     items = attention.ranked(found)
-    counts = Counter(item.topic for item in items)
+    counts = Counter(item.topic for item in items) + Counter({Topic.EXPIRING: expiring.only_counted})
+    cut_off = expiring.cut_off
     topic = visit.query.get("attention", "")
     if of_topic := [item for item in items if item.topic == topic]:
         return Attention(of_topic[:MAX_LISTED], counts, topic, cut_off, missing_refusals)

@@ -7,6 +7,7 @@ from typing import Final
 from apis.garden.v1beta1.reports.groupings import BY_NAMESPACE, Groupings
 from apis.garden.v1beta1.reports.usagereport import OBJECT_FIELDS, is_group
 from apis.meta.types.selectors import FieldSelector
+from apis.meta.types.times import parse_rfc3339
 from apis.meta.values import valueclass
 from quotaapi.apiserver.endpoints.request import query
 from quotaapi.quotaserver.reports.parameters import (
@@ -35,10 +36,21 @@ class UsageQuery:
     group_by: str
     within: str
     object_fields: FieldSelector
+    ends_before: datetime | None
     sort_by: str
     limit: int
     order: str
     after: Position
+
+    @property
+    def is_by_end(self) -> bool:
+        """Whether rows of objects are ordered by their end."""
+        return self.ends_before is not None and not self.sort_by
+
+    @property
+    def only_ending(self) -> bool:
+        """Whether an object can only match if it has an end."""
+        return self.ends_before is not None or any(map(self.object_fields.requires, ("end.time", "expirationTime")))
 
 
 def usage_query(request: ReportRequest) -> UsageQuery:
@@ -46,7 +58,7 @@ def usage_query(request: ReportRequest) -> UsageQuery:
     given = request.parameters
     group_by = grouping_parameter(given, Groupings.USAGE) or BY_NAMESPACE
     if Groupings.NAMESPACES.has(group_by):
-        for name in ("within", "objectFieldSelector"):
+        for name in ("within", "objectFieldSelector", "endsBefore"):
             if text := query.first(given, name):
                 raise invalid(name, text, f"omitted unless groupBy is {Groupings.OBJECTS.text}")
     within = query.first(given, "within")
@@ -56,18 +68,27 @@ def usage_query(request: ReportRequest) -> UsageQuery:
         raise invalid("within", within, "a grouping and a row's name, such as object-label:owner=ada")
     if sort_by := query.first(given, "sortBy"):
         sort_by = metric_parameter("sortBy", sort_by)
-    order = f"{group_by} {sort_by}"
+    ends_before = _ends_before(query.first(given, "endsBefore"))
+    order = f"{group_by} {sort_by}{' by end' if ends_before else ''}"
     return UsageQuery(
         scope=request.scope,
         now=request.now,
         group_by=group_by,
         within=within,
         object_fields=_object_fields(query.first(given, "objectFieldSelector")),
+        ends_before=ends_before,
         sort_by=sort_by,
         limit=limit_parameter(given),
         order=order,
         after=continue_parameter(given, order),
     )
+
+
+def _ends_before(text: str) -> datetime | None:
+    try:
+        return parse_rfc3339(text) if text else None
+    except ValueError:
+        raise invalid("endsBefore", text, "an RFC 3339 time, such as 2006-01-02T15:04:05Z") from None
 
 
 def _object_fields(text: str) -> FieldSelector:

@@ -64,13 +64,13 @@ def test_columns_are_stacked_on_the_scale_of_the_limit() -> None:
 @pytest.mark.parametrize(
     ("period", "spent", "runs_out", "forecast"),
     [
-        ("Month", "400", "2026-12-24T10:00:00Z", "Runs out on 24 Dec, renews on 1 Jan"),
-        ("Month", "499", "2026-12-20T07:00:00Z", "Runs out today at 07:00 UTC, renews on 1 Jan"),
+        ("Month", "400", "2026-12-24T10:00:00Z", "Runs out on 24 Dec at the current rate, renews on 1 Jan"),
+        ("Month", "499", "2026-12-20T07:00:00Z", "Runs out today at 07:00 UTC at the current rate, renews on 1 Jan"),
         ("Month", "10", None, "Lasts until it renews on 1 Jan"),
         ("Month", "500", None, "Used up, renews on 1 Jan"),
         ("Month", "500.5", None, "Overdrawn by 0.5 hours, renews on 1 Jan"),
         ("Once", "1520", None, "Overdrawn by 1,020 hours, never renews"),
-        ("Once", "10", "2027-01-09T16:00:00Z", "Runs out on 9 Jan 2027, never renews"),
+        ("Once", "10", "2027-01-09T16:00:00Z", "Runs out on 9 Jan 2027 at the current rate, never renews"),
     ],
 )
 def test_a_forecast_says_when_a_budget_ends_and_renews(period, spent, runs_out, forecast) -> None:
