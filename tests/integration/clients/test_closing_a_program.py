@@ -1,0 +1,123 @@
+"""The guide's command for closing a program postpones no cluster, and none outlives the last day."""
+
+import os
+import subprocess
+import sys
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION, SPENT_BUDGETS
+from apis.meta.unstructured import dict_at
+from apis.meta.values import Object
+from tests.helpers.clients.api import have
+from tests.helpers.documented import example
+from tests.helpers.etcd.inspection import running_etcd
+from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
+from tests.helpers.server.process import ROOT, ServerProcess
+from tests.helpers.server.set_clock import SetClock
+from tests.helpers.waiting import wait_until
+
+pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.usefixtures("kubectl_minor")]
+
+LAST = "2096-06-10T23:59:59Z"
+
+
+def day(month: int, number: int) -> datetime:
+    """The year is far ahead, because the script refuses a day that has passed on the real clock."""
+    return datetime(2096, month, number, tzinfo=UTC)
+
+
+@pytest.fixture
+def clock(tmp_path: Path) -> SetClock:
+    return SetClock(tmp_path / "clock", day(5, 27))
+
+
+@pytest.fixture
+def server(clock: SetClock, tmp_path: Path) -> Iterator[ServerProcess]:
+    with running_etcd(tmp_path / "etcd") as etcd, clock.server(tmp_path / "data", etcd.endpoint) as process:
+        yield process
+
+
+def close(server: ServerProcess, home: Path, last_day: str, scope: str = "-A") -> subprocess.CompletedProcess[str]:
+    command = example("docs/gardener/trials.md", "give-notice").replace(
+        "2036-06-30 -n garden-green", f"{last_day} {scope}"
+    )
+    environment = os.environ | {
+        "HOME": str(home),
+        "KUBECONFIG": str(server.data_dir / "admin.kubeconfig"),
+        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+    }
+    return subprocess.run(
+        ["bash", "-c", command], env=environment, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False
+    )
+
+
+def annotations(server: ServerProcess) -> dict[str, Object]:
+    shoots = server.request("GET", "shoots").json()["items"]
+    return {shoot["metadata"]["name"]: dict_at(shoot, "metadata", "annotations") for shoot in shoots}
+
+
+def dates(server: ServerProcess) -> dict[str, str | None]:
+    return {name: own.get(EXPIRATION) for name, own in annotations(server).items()}
+
+
+def set_date(server: ServerProcess, namespace: str, name: str, time: str) -> None:
+    path = f"namespaces/{namespace}/shoots/{name}"
+    shoot = server.request("GET", path).json()
+    shoot["metadata"]["annotations"][EXPIRATION] = time
+    server.request("PUT", path, shoot).raise_for_status()
+
+
+def start_program(server: ServerProcess, clock: SetClock) -> None:
+    """The budget of `red` is spent, and the sponsor has postponed its deadlines until after it renews on 1 June."""
+    tight = a_quota(name="tight", scope="project", days=28)
+    tight["spec"]["budget"] = {"metrics": {"shoots": "40"}, "period": "Month", "whenSpent": "Expire"}
+    have(
+        server.request,
+        *(a_profile(), tight, a_quota(name="share", scope="project", days=28), a_quota(name="total")),
+        a_binding(namespace="red", quotas=["tight"], secret="trial-account"),
+        a_binding(namespace="blue", quotas=["share"], secret="trial-account"),
+        a_binding(namespace="blue", kind="PrivateSecretBinding", secret="trial-account"),
+        a_binding(namespace="green", kind="SecretBinding", quotas=["total"], secret="trial-account"),
+        *(a_shoot(name, namespace="red") for name in ("spent", "spent-late")),
+        *(a_shoot(name, namespace="blue") for name in ("early", "late")),
+        a_shoot("private", namespace="blue", binding_kind="PrivateSecretBinding"),
+        a_shoot("endless", namespace="green", binding_kind="SecretBinding"),
+    )
+    set_date(server, "blue", "early", "2096-06-11T01:00:00+09:00")
+    clock.set(day(5, 28))
+    wait_until(lambda: all(SPENT_BUDGETS in annotations(server)[name] for name in ("spent", "spent-late")))
+    set_date(server, "red", "spent", "2096-06-03T00:00:00Z")
+    set_date(server, "red", "spent-late", "2096-06-20T00:00:00Z")
+
+
+def test_no_cluster_is_postponed_or_outlives_the_last_day(
+    server: ServerProcess, clock: SetClock, tmp_path: Path
+) -> None:
+    start_program(server, clock)
+    for mistake, fact in ((("2020-06-10",), "has passed"), ((LAST[:10], "-n ''"), "empty")):
+        assert mentions(close(server, tmp_path, *mistake).stderr, fact)
+    assert "deletionTimestamp" not in server.request("GET", "crosssecretbindings").text
+
+    for last_day in (LAST[:10], "2096-06-15"):
+        done = close(server, tmp_path, last_day)
+        assert done.returncode == 0, done.stderr
+
+    expected = {
+        "early": "2096-06-11T01:00:00+09:00",
+        "late": LAST,
+        "endless": LAST,
+        "private": None,
+        "spent": "2096-06-02T23:59:59Z",
+        "spent-late": LAST,
+    }
+    assert dates(server) == expected
+    clock.set(day(6, 1))
+    wait_until(lambda: not any(SPENT_BUDGETS in own for own in annotations(server).values()))
+    assert dates(server) == expected
+    clock.set(day(6, 11))
+    wait_until(lambda: dates(server) == {"private": None})
