@@ -9,6 +9,7 @@ import pytest
 from quotaapi.cli.demo.story import namespaces, story
 from quotaapi.cli.demo.story_requests import StoryRequest
 from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_correction
 from tests.helpers.server.process import GROUP_PATH
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.ui.installation import ADMIN, Installation, installed
@@ -70,6 +71,7 @@ def test_three_clicks_refund_every_namespace_once(site) -> None:
 
     page.press(CONFIRM)
     assert (page.status, page.clicks, len(credited(site, "2026-11"))) == (200, 3, 2)
+    page.shows("#earlier", f"-{sum(Decimal(row['roundedCost']) for row in bill['rows']):,}")
     page.page = confirmation
     page.press(CONFIRM)
 
@@ -155,3 +157,15 @@ def test_a_slip_is_explained_in_the_forms_own_words(site, fields: dict[str, str]
 
     assert fact in error
     assert "value" not in error
+
+
+def test_one_refund_is_confirmed_with_the_amount_that_is_stored(site) -> None:
+    day = "2026-12-09"
+    site.have(a_correction("fraction", TEAM[0], day, {"cost": "0.002"}))
+    page = reviewed(site, TEAM[0], day)
+    tiles = page.texts("#effect .tiles li")
+
+    page.press(CONFIRM)
+
+    refund = max(amount for _, amount in credited(site, day))
+    assert f"Credit -{refund:,} EUR" in tiles

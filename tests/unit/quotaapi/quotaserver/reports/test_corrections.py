@@ -470,3 +470,20 @@ async def test_a_refund_gives_up_a_cent_if_no_other_row_can_take_it(world: World
 
     bill = await world.bill(FEBRUARY)
     assert (rounded_corrections(bill["rows"]), bill["total"]["roundedCost"]) == (["-153.97"], "46.03")
+
+
+async def test_full_refunds_of_last_month_take_back_what_it_was_billed(world: World) -> None:
+    namespaces = ["a", "b"]
+    for namespace in namespaces:
+        await spend(world, namespace, "1.002", "vision")
+    world.wait(days=4)
+    await spend(world, "shop", "5.003", "other")
+    for namespace in namespaces:
+        await world.correct(namespace, namespace, "2026-01", "-1.01")
+
+    january = await world.bill("to=2026-01-31")
+    february = await world.bill("from=2026-02-01")
+
+    refunded = -sum(Decimal(row["roundedCost"]) for row in february["rows"] if "correction" in row)
+    earlier = Decimal(february["total"]["roundedPeriodCost"]) - Decimal(february["total"]["roundedCost"])
+    assert refunded == earlier == Decimal(january["total"]["roundedCost"]) == len(namespaces)
