@@ -15,7 +15,10 @@ from apis.garden.v1beta1.gardener.shoot import (
 )
 from apis.meta.encoding.codec import encode
 from apis.meta.types.times import format_rfc3339
+from apis.meta.values import EFFECTS_HEADER
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
+from quotaapi.kube.api_client import MERGE_PATCH
+from tests.helpers.clients.api import GROUP_PATH
 from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.people import Hands
@@ -174,3 +177,33 @@ def test_removing_a_chosen_date_gains_no_time_beyond_the_limit(cluster, project:
     assert mentions(told, began), told
     project.deploy("replace", project.manifest())
     assert dates(project) == (before[EXPIRATION], None)
+
+
+def test_after_a_notice_the_project_keeps_deploying_but_gains_no_time(cluster, project: Project) -> None:
+    project.apply_shoot()
+    sponsor = Hands(cluster, project.sponsor, project.name)
+    annotate = ("annotate", "--overwrite", "shoot/shoot")
+    sponsor("delete", PRIVATE, "binding", "--wait=false")
+    assert sponsor(*annotate, f"{EXPIRATION}={project.day(7)}") == ""
+
+    assert mentions(project.as_admin(*annotate, f"{EXPIRATION}={project.day(14)}"), "Forbidden", "binding", "owner")
+    for tool in ("apply", "server-side", "replace"):
+        project.deploy(tool, project.manifest())
+        assert project.shows_day(7), tool
+
+    assert sponsor(*annotate, f"{EXPIRATION}={project.day(14)}") == ""
+    assert project.shows_day(14)
+
+
+async def test_kube_apiserver_passes_on_the_digest_of_a_dry_run(cluster, project: Project) -> None:
+    project.apply_shoot()
+    path = f"{GROUP_PATH}/namespaces/{project.quota_namespace}/quotas/trial?dryRun=All"
+    digests = []
+
+    async with cluster.session() as session:
+        for days in (7, 7, 8):
+            patch = {"spec": {"clusterLifetimeDays": days}}
+            async with session.patch(path, json=patch, headers={"Content-Type": MERGE_PATCH}) as response:
+                digests.append(response.headers[EFFECTS_HEADER])
+
+    assert digests[0] == digests[1] != digests[2]

@@ -253,12 +253,9 @@ async def test_a_shoot_that_becomes_due_after_an_outage_gets_no_extra_time(trial
 
 @longer_lifetimes
 @pytest.mark.parametrize("only_deletes", [False, True])
-@pytest.mark.parametrize("notice", [None, 7])
 async def test_once_access_has_ended_a_longer_lifetime_moves_no_date(
-    trial: Trial, edit: Edit, date: int | None, notice: int | None, only_deletes: bool
+    trial: Trial, edit: Edit, date: int | None, only_deletes: bool
 ) -> None:
-    if notice:
-        await trial.set_date(notice)
     # Without a leader, the edit only reaches the Shoot after the access has ended.
     await trial.stop_leader()
     await edit(trial)
@@ -266,7 +263,7 @@ async def test_once_access_has_ended_a_longer_lifetime_moves_no_date(
 
     await trial.lead(only_deletes=only_deletes)
 
-    await assert_lives_until(trial, notice or 14, today=0)
+    await assert_lives_until(trial, 14, today=0)
 
 
 async def test_once_access_has_ended_a_shorter_lifetime_still_applies(trial: Trial) -> None:
