@@ -3,14 +3,16 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from apis.garden.v1beta1.common.amounts import is_size, parsed_nanos
-from apis.garden.v1beta1.common.metric_names import is_integer_metric
+from apis.garden.v1beta1.common.amounts import decimal_text, is_size, parsed_nanos
+from apis.garden.v1beta1.common.metric_names import COST, is_fixed_name, is_integer_metric
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
-from apis.meta.types.quantity import NANOS
+from apis.meta.types.quantity import NANOS, Quantity
 
 FEWEST_BYTES: Final = 2**20
 """Sizes below this cause a warning. No machine or volume is that small, so a suffix is probably missing."""
+
+_CENT: Final = NANOS // 100
 
 
 def amount_errors(path: str, metrics: Mapping[str, Any], before: Mapping[str, Any]) -> Iterator[FieldError]:
@@ -28,10 +30,22 @@ def amount_errors(path: str, metrics: Mapping[str, Any], before: Mapping[str, An
             yield from size_errors(f"{path}[{name}]", value)
 
 
-def amount_warnings(path: str, metrics: Mapping[str, Any], before: Mapping[str, Any]) -> Iterator[str]:
+def amount_warnings(
+    path: str, metrics: Mapping[str, Any], before: Mapping[str, Any], *, is_budget: bool = False
+) -> Iterator[str]:
+    """Yields a warning for each amount that probably has the wrong suffix, unless it is the same in `before`."""
     for name, value in metrics.items():
-        if is_size(name) and before.get(name) != value:
-            yield from size_warnings(f"{path}[{name}]", value)
+        if before.get(name) == value:
+            continue
+        field = f"{path}[{name}]"
+        if is_size(name):
+            yield from size_warnings(field, value)
+        elif not (nanos := parsed_nanos(value)):
+            continue
+        elif Quantity.parse(value).format == "BinarySI" and (is_fixed_name(name) or is_integer_metric(name)):
+            yield f"{field}: {value} means {decimal_text(nanos)}, because {name} is not a size; omit the suffix"
+        elif is_budget and name == COST and 0 < nanos < _CENT:
+            yield f"{field}: a budget of {decimal_text(nanos)} is less than a cent; the suffix m means thousandths"
 
 
 def size_errors(path: str, value: Any) -> Iterator[FieldError]:

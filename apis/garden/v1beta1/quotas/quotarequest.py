@@ -130,7 +130,8 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
     warnings: list[str] = []
     for terms in (("spec",), ("status", "granted")):
         for path in ((*terms, "metrics"), (*terms, "budget", "metrics")):
-            warnings += amount_warnings(".".join(path), dict_at(new, *path), dict_at(old, *path))
+            amounts = (dict_at(request, *path) for request in (new, old))
+            warnings += amount_warnings(".".join(path), *amounts, is_budget="budget" in path)
     return warnings
 
 
