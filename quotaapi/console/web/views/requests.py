@@ -316,7 +316,7 @@ async def withdraw(visit: Visit) -> Screen:
     path = path_of("quotarequests", *here)
     review = Review("withdraw", confirming.terms_of(request))
     with visit.attempt():
-        if budget_metrics(request, "status", "granted"):
+        if is_granted(request):
             trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
             review = replace(review, effects=confirming.warnings(trial))
         if visit.posted:
