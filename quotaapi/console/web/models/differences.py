@@ -5,11 +5,19 @@ from typing import NamedTuple
 
 
 class Difference(NamedTuple):
-    """A setting with its old and its new value. A value is empty if the setting is absent."""
+    """A setting with its old and its new value. A value is empty if the setting is absent.
+
+    `old` is None if the whole object is new.
+    """
 
     label: str
-    old: str
+    old: str | None
     new: str
+
+
+def entered(settings: Mapping[str, str]) -> list[Difference]:
+    """Returns the settings of a new object that have a value. `settings` maps each label to its value."""
+    return [Difference(label, None, value) for label, value in settings.items() if value]
 
 
 def differences(old: Mapping[str, str], new: Mapping[str, str]) -> list[Difference]:

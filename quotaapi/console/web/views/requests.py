@@ -28,8 +28,8 @@ from quotaapi.console.text.display import with_end
 from quotaapi.console.text.names import metric_word, quota_name_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.confirming import Review
-from quotaapi.console.web.models.fitting import lacking
-from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form
+from quotaapi.console.web.models.differences import entered
+from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form, terms_settings
 from quotaapi.console.web.models.increases import THEN
 from quotaapi.console.web.readers import listings
 from quotaapi.console.web.views import start
@@ -80,10 +80,8 @@ async def ask(visit: Visit) -> Screen:
     if visit.posted:
         with visit.attempt():
             review = await _send(visit, quota, _request(visit, quota))
-    elif prepared := {name: text for name, text in visit.query.items() if name.startswith("spec.")}:
-        form |= prepared
     else:
-        form |= {f"spec.{name}": text for name, text in terms_form(lacking(quota, visit.clock())).items()}
+        form |= {field: text for field, text in visit.query.items() if field.startswith("spec.")}
     return Screen(
         "ask",
         quota=quota,
@@ -110,7 +108,9 @@ async def _send(visit: Visit, quota: RawAppliedQuota, request: Object) -> Review
     """Creates the QuotaRequest and redirects, or returns the review that the user must confirm first."""
     write = partial(visit.call, "POST", path_of("quotarequests", visit.namespace), request)
     try:
-        review = Review(request, confirming.terms_of(quota), confirming.warnings(await write(query=confirming.DRY_RUN)))
+        warnings = confirming.warnings(await write(query=confirming.DRY_RUN))
+        settings = terms_settings(request["spec"]) | {"Reason": request["spec"]["reason"]}
+        review = Review(request, confirming.terms_of(quota), warnings, differences=entered(settings))
         if not confirming.goes_ahead(visit, review):
             return review
         await write()
@@ -202,7 +202,9 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quot
     effects = [] if confirming.has_seen(visit.form, "version", warnings) else warnings
     if is_granted(request):
         effects += _effects_on_grant(visit.namespace, request, decision)
-    review = Review(decision, _quota_terms(quotas), effects)
+    granted = granted_terms(decision, request) if decision["decision"] == GRANT else {}
+    settings = terms_settings(granted) | {"Message": decision["message"]}
+    review = Review(decision, _quota_terms(quotas), effects, differences=entered(settings))
     if not confirming.goes_ahead(visit, review):
         return review
     await visit.call("PUT", path, decision)
