@@ -76,10 +76,11 @@ def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
         TableColumn(
             "terms", "Requested", lambda request: Cell(_terms(request["spec"], currency), note=quota_name_of(request))
         ),
-        TableColumn("reason", "Reason", lambda request: Cell(request["spec"]["reason"]), "prose"),
+        TableColumn("reason", "Team's reason", lambda request: Cell(request["spec"]["reason"]), "prose"),
         TableColumn("phase", "Decision", lambda request: _decision(request, currency)),
         TableColumn("granted", "Granted", lambda request: Cell(_decision(request, currency).note), shown=False),
         _exported("Decided by", "status", "decidedBy"),
+        TableColumn("message", "Approver's message", lambda request: Cell(request["status"].get("message", "")), "prose"),
     )
 
 

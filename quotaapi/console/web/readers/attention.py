@@ -126,7 +126,7 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
         *attention.refusal_items(refusals, {}, home=visit.home),
         *attention.limit_items(applied, {}, of_one=True),
         *attention.request_items(requests, now, visit.currency),
-        *attention.revoked_items(requests, now),
+        *attention.denied_items(requests, now),
         *attention.expiring_items(expiring.objects, now),
         *attention.unenforced_items(applied),
     )
