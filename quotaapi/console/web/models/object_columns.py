@@ -80,7 +80,9 @@ def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
         TableColumn("phase", "Decision", lambda request: _decision(request, currency)),
         TableColumn("granted", "Granted", lambda request: Cell(_decision(request, currency).note), shown=False),
         _exported("Decided by", "status", "decidedBy"),
-        TableColumn("message", "Approver's message", lambda request: Cell(request["status"].get("message", "")), "prose"),
+        TableColumn(
+            "message", "Approver's message", lambda request: Cell(request["status"].get("message", "")), "prose"
+        ),
     )
 
 
