@@ -28,6 +28,7 @@ from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.client.error_messages import faults
+from quotaapi.console.model.bindings import has_access_ended
 from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.model.grant_effects import more_text
 from quotaapi.console.model.limits import (
@@ -206,5 +207,7 @@ _TEMPLATES.filters.update(
     enforcement=enforcement,
     enforced_despite_warn=enforced_despite_warn,
 )
-_TEMPLATES.tests.update(metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable)
+_TEMPLATES.tests.update(
+    metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable, ended=has_access_ended
+)
 _TEMPLATES.globals.update(CLUSTER=CLUSTER, MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))
