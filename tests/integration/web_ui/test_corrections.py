@@ -89,6 +89,12 @@ def test_a_full_refund_needs_no_amount_and_mentions_earlier_credits(site, reason
     assert [spec["metrics"] for spec in stored(site, "The rest")] == [{"cost": "-70.00"}]
 
 
+def test_an_amount_can_be_copied_from_the_bill(site, reason) -> None:
+    page = reviewed(site, 1, reason, Amount="1,250.50", Type="charge")
+
+    assert "1,250.50" in " ".join(page.texts("strong"))
+
+
 def test_a_size_is_entered_in_the_unit_of_the_bill(site, reason) -> None:
     page = reviewed(site, 2, reason, Amount="1.5", Unit="requests.memory", Type="charge")
 

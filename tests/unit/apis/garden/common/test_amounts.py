@@ -136,6 +136,25 @@ def test_a_size_without_a_suffix_causes_a_warning(amount: str) -> None:
     assert mentions(warning, "spec.metrics[memory]", amount, "1Mi")
 
 
+@pytest.mark.parametrize("metric", ["cpu", "requests.cpu", "requests.nvidia.com/gpu", "count/jobs.batch", "cost"])
+def test_a_binary_suffix_on_a_known_count_causes_a_warning(metric: str) -> None:
+    new = quota(**{metric: "40Gi"})
+
+    [warning] = warnings(new)
+
+    assert mentions(warning, f"spec.metrics[{metric}]", "40Gi", 40 * 2**30)
+    assert warnings(new, new) == []
+    assert warnings(quota(**{metric: "40k", "example.com/disk": "40Gi"})) == []
+
+
+@pytest.mark.parametrize(("amount", "count"), [("5m", 1), ("0.009", 1), ("0.01", 0)])
+def test_a_budget_below_a_cent_causes_a_warning_but_such_an_hourly_limit_does_not(amount: str, count: int) -> None:
+    new = quota(cost="1m")
+    new["spec"]["budget"] = {"metrics": {"cost": amount}}
+
+    assert [mentions(text, "spec.budget.metrics[cost]", "cent") for text in warnings(new)] == [True] * count
+
+
 def test_stored_amounts_cause_no_error_or_warning_on_other_changes() -> None:
     old = quota(shoots="1500m", memory="200m", **{"disk.x": "64"})
     new = quota(shoots="1500m", memory="200m", cpu="1", **{"disk.x": "64"})
