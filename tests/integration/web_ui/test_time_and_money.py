@@ -163,7 +163,7 @@ def test_an_overdrawn_budget_shows_on_the_namespace(site) -> None:
     page.shows(".remaining .forecast", "56.00", "1 Jan")
 
 
-def test_a_spent_budget_refuses_any_cost_and_leads_to_a_request_for_the_rest_of_the_month(site) -> None:
+def test_a_spent_budget_refuses_any_cost_and_leads_to_an_empty_request(site) -> None:
     verdict = Reader(site.url, ADMIN, "/namespaces/red/fit-amounts")
     verdict.fill({"cost": "1"})
     verdict.press("Check")
@@ -172,9 +172,9 @@ def test_a_spent_budget_refuses_any_cost_and_leads_to_a_request_for_the_rest_of_
     page.press("Request more budget")
 
     assert not verdict.fits()
-    # 56.00 are overdrawn, and 516 hours at 2.00 are left.
-    assert page.control("Budget in money").get("value") == "1089"
-    assert page.control("Last day").get("value") == "2090-12-31"
+    assert [page.control(label).get("value") for label in ("Budget in money", "Last day")] == ["", ""]
+    assert "1 Jan" in page.hint("Budget in money")
+    assert "each period" in page.hint("Last day")
 
 
 def test_shares_are_not_added_up(site) -> None:
