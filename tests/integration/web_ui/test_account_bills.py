@@ -153,11 +153,11 @@ def test_a_full_refund_in_the_web_ui_needs_no_quotas(site) -> None:
     page.shows("#effect li", "Credit", "-49.00")
 
 
-def test_the_overview_ends_each_cluster_even_if_the_budget_differs_from_the_bill(site) -> None:
+def test_the_overview_ends_each_cluster_and_has_the_credit_that_left_the_budget_alone(site) -> None:
     rows = Reader(site.url, ADMIN, "/").rows()
 
     figures = {row["Quota"]: (row["Spent"], row["Forecast"]) for row in rows}
-    assert (figures["garden-trial/aws"], figures["elsewhere/lab"]) == (("216.00", "360"), ("72.00", "120"))
+    assert (figures["garden-trial/aws"], figures["elsewhere/lab"]) == (("216.00", "360"), ("67.00", "115"))
 
 
 def test_a_budget_says_that_its_forecast_is_at_the_current_rate(site) -> None:

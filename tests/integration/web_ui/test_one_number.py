@@ -145,8 +145,6 @@ def check_budget(lab: Department, capsys: pytest.CaptureFixture[str]) -> None:
         if "spent" in limit
     )
 
-    row = next(row for row in lab.page("/").rows() if lab.name in row["Quota"])
-    assert number_in(row["Spent"]) == pytest.approx(spent, abs=2 * CENT)  # Its rows are rounded to add up.
     page = lab.page(f"/quotas/{lab.quota}")
     assert number_in(page.texts(".budget strong")[0]) == spent
     points = re.findall(r"(?:By the end of \d+ Dec|So far): ([0-9,.]+)", " ".join(page.page.itertext()))
@@ -164,6 +162,8 @@ def check_bill(lab: Department, capsys: pytest.CaptureFixture[str]) -> None:
     expected = [Decimal(total["roundedCost"]), Decimal(total["costChange"])]
 
     assert number_in(lab.page("/").texts("#spent strong")[0]) == Decimal(total.get("roundedPeriodCost", expected[0]))
+    row = next(row for row in lab.page("/").rows() if lab.name in row["Quota"])
+    assert number_in(row["Spent"]) == in_cents(total.get("periodCost", total["spent"]["cost"]))
     page = lab.page(f"{address}&by=namespace")
     assert [number_in(page.rows()[-1][title]) for title in ("Cost", "Change")] == expected
     assert (wrong_totals(page.page), page.select(".remainder")) == ([], [])

@@ -1,7 +1,8 @@
-"""Each column of the overview counts one metric, whatever the quota of a row limits."""
+"""Each column of the overview counts one metric, whatever the quota of a row limits. Its money is the bill's."""
 
 from collections.abc import Iterator, Mapping
-from decimal import Decimal
+from datetime import UTC, datetime
+from decimal import ROUND_HALF_UP, Decimal
 from random import Random
 
 import pytest
@@ -9,8 +10,10 @@ import pytest
 from apis.meta.types.quantity import NANOS, nanos_of
 from tests.helpers.clients.api import Object
 from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.server.set_clock import SetClock
 from tests.helpers.ui.installation import ADMIN, Installation, installed
 from tests.helpers.ui.reader import Reader
+from tests.helpers.ui.totals import number_in
 
 pytestmark = pytest.mark.integration
 
@@ -25,6 +28,7 @@ TITLES = {
     "cpu": "Machine CPUs",
     "memory": "Machine memory",
 }
+BUDGET = {"period": "Month", "metrics": {"cost": "1M"}}
 EMPTY = "\N{EN DASH}"
 
 
@@ -44,8 +48,13 @@ def run(site: Installation, namespace: str, quotas: list[str], pods: Mapping[str
 
 
 @pytest.fixture(scope="module")
-def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Installation]:
-    with installed(tmp_path_factory.mktemp("ui")) as site:
+def clock(tmp_path_factory: pytest.TempPathFactory) -> SetClock:
+    return SetClock(tmp_path_factory.mktemp("clock") / "now", datetime(2090, 1, 1, tzinfo=UTC))
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory, clock: SetClock) -> Iterator[Installation]:
+    with installed(tmp_path_factory.mktemp("ui"), program=clock.program()) as site:
         site.have(a_profile())
         run(site, "inside", ["parent", "child"], {"requests.cpu": "3", "requests.memory": "3Gi", NVIDIA: "1"})
         outside = {"requests.cpu": "9", "requests.memory": "8Gi", NVIDIA: "2", AMD: "4"}
@@ -98,7 +107,8 @@ def test_the_columns_of_two_vendors_and_of_machines_fit_in_the_frame(site, brows
     )
 
 
-def grow_a_tree(site: Installation, random: Random, root: str) -> None:
+def grow_a_tree(site: Installation, random: Random, root: str) -> list[str]:
+    """Returns the names of the quotas. About a third of them have a budget."""
     paths = {root: [root]}
     for number in range(random.randint(1, 4)):
         name = f"{root}-{number}"
@@ -106,6 +116,7 @@ def grow_a_tree(site: Installation, random: Random, root: str) -> None:
     for name, path in paths.items():
         pods = {metric: str(random.randint(1, 9)) for metric in random.sample([AMD, NVIDIA, "requests.cpu"], 2)}
         pods["requests.memory"] = f"{random.randint(1, 9)}Gi"
+        pods["cost"] = f"{random.randint(1, 9_000_000)}u"
         machine = a_worker(machine=random.choice(["small", "gpu"]), maximum=random.randint(1, 5))
         run(site, name, path, pods, *[machine] * random.randint(0, 1))
     quotas = []
@@ -113,13 +124,26 @@ def grow_a_tree(site: Installation, random: Random, root: str) -> None:
         limited = random.sample(list(TITLES), random.randint(1, 4))
         metrics = {metric: "900Gi" if metric.endswith("memory") else "900" for metric in limited}
         quotas.append(a_team_quota(name, metrics, *path[-2:-1]))
+        if random.random() < 1 / 3:
+            quotas[-1]["spec"]["budget"] = BUDGET
     site.have(*quotas)
+    return list(paths)
 
 
-def test_the_figures_of_random_trees_are_those_of_the_api(site) -> None:
+def test_the_figures_of_random_trees_are_those_of_the_api(site, clock) -> None:
     random = Random(135)
+    names = []
     for number in range(6):
-        grow_a_tree(site, random, f"tree{number}")
+        clock.set(datetime(2090, 1, 1 + 3 * number, random.randrange(24), tzinfo=UTC))
+        names += grow_a_tree(site, random, f"tree{number}")
+    clock.set(datetime(2090, 1, 20, 7, tzinfo=UTC))
+    for name in random.sample(names, len(names) // 2):
+        site.api("PATCH", f"namespaces/{name}-leads/quotas/{name}", {"spec": {"budget": BUDGET}}).raise_for_status()
+    clock.set(datetime(2090, 1, 31, 23, 20, tzinfo=UTC))
+    (bill,) = site.api("GET", "bills?groupBy=quota").json()["items"]
+    spent = {row["name"]: Decimal(row.get("roundedCost", 0)) for row in bill["rows"]}
+    forecasts = {row["name"]: Decimal(row["cost"]).quantize(1, ROUND_HALF_UP) for row in bill["forecast"]["rows"]}
+    assert all(spent[f"{name}-leads/{name}"] for name in names)
     (report,) = site.api("GET", "usagereports?groupBy=quota").json()["items"]
     expected = {}
     for row in report["rows"]:
@@ -133,6 +157,7 @@ def test_the_figures_of_random_trees_are_those_of_the_api(site) -> None:
     assert len(rows) == len(expected) > 20
     for row, name in zip(rows, sorted(expected), strict=True):
         assert row["Quota"].startswith(name)
+        assert (number_in(row["Spent"]), number_in(row["Forecast"])) == (spent.get(name, 0), forecasts.get(name, 0))
         used, limits = expected[name]
         for metric, title in TITLES.items():
             amount = Decimal(nanos_of(used.get(metric, "0"))) / NANOS / (2**30 if metric.endswith("memory") else 1)

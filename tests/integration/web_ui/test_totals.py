@@ -135,8 +135,10 @@ def test_the_rows_of_the_overview_add_up_to_their_parents_and_to_the_month(site)
     spent = {row["Quota"].split()[0]: number_in(row["Spent"]) for row in page.rows()}
     (month,) = page.texts("#spent strong")
 
-    assert spent["leads/a"] + spent["leads/b"] == spent["finance/research"] > 0
-    assert spent["finance/research"] + spent["(no"] == number_in(month)
+    # Each row is that of the bill by quota, whose rows can overlap, and are therefore rounded one by one.
+    assert spent["finance/research"] > 0
+    assert abs(spent["leads/a"] + spent["leads/b"] - spent["finance/research"]) <= Decimal("0.01")
+    assert abs(spent["finance/research"] + spent["(no"] - number_in(month)) <= Decimal("0.01")
 
 
 def test_the_hourly_cost_on_the_overview_is_the_total_of_the_usage_table(site) -> None:

@@ -13,7 +13,7 @@ from quotaapi.console.model.limits import applied_limits
 from quotaapi.console.readers.refusals import RefusalCount
 from quotaapi.console.text.display import only_warns
 from quotaapi.console.web.models.object_columns import enforcement
-from quotaapi.console.web.models.quota_table import QuotaRow, as_tree, quota_table, rounded_in_tree
+from quotaapi.console.web.models.quota_table import QuotaRow, as_tree, quota_table
 from quotaapi.console.web.models.tables import Cell
 from tests.helpers.objects.applied_quotas import applied
 from tests.helpers.objects.builders import a_quota
@@ -49,21 +49,6 @@ def test_each_row_appears_once_and_is_indented_only_below_its_parent(parents: di
             assert path[-2:] == [row.parent, row.name]
 
 
-@given(*[st.integers(0, 5 * NANOS)] * 3)
-def test_rounded_rows_still_add_up_to_their_parent_and_to_the_total(first: int, second: int, rest: int) -> None:
-    tree = as_tree([a_row("p/all", None), a_row("p/a", "p/all"), a_row("p/b", "p/all"), a_row("", None)])
-    amounts = [first + second, first, second, rest]
-    total = first + second + rest
-
-    shown = rounded_in_tree(tree, amounts, total, NANOS)
-
-    assert shown["p/a"] + shown["p/b"] == shown["p/all"]
-    assert abs(shown["p/all"] + shown[""] - total) <= NANOS // 2
-    for rounded, exact in zip(shown.values(), amounts, strict=True):
-        assert rounded % NANOS == 0
-        assert abs(rounded - exact) < NANOS
-
-
 @pytest.mark.parametrize(
     ("amounts", "is_shown"),
     [({"cost": "10/100"}, True), ({"cost": "10/100", "gpu": "1/8"}, False), ({"cost": "10/11", "gpu": "1/8"}, True)],
@@ -72,7 +57,7 @@ def test_other_limits_are_shown_if_they_are_the_only_ones_or_nearly_reached(amou
     limits = applied_limits([applied("a", scope="shared", **amounts)])
     row = replace(a_row("p/a", None), limits=limits, pending={"cost": 6 * NANOS})
 
-    (column,) = (column for column in quota_table([row], None, {}, "").columns if column.key == "other")
+    (column,) = (column for column in quota_table([row], {}, "").columns if column.key == "other")
 
     assert column.shown is is_shown
     assert (column.cell(row).text, column.cell(row).note) == ("10.00", "cost, of which 6.00 pending")
