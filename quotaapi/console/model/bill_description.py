@@ -61,11 +61,11 @@ class BillDescription:
         label = self._label_words if self.namespace else ""
         return " ".join(filter(None, (under and f"under {under}", label and f"with {label}")))
 
-    def file_name(self, form: str = "") -> str:
-        """Returns a name such as `bill-team-blue-2026-11.csv`. `form` names a format other than our own."""
+    def file_name(self, form: str) -> str:
+        """Returns a name such as `bill-team-blue-2026-11-by-item.csv`. `form` tells the files of one bill apart."""
         until = "" if self.is_complete else f"until {self.days.last}"
         words = ("bill", self.quota, self._label_words, self.namespace, self.period.name, until, form)
-        return re.sub("[ /]", "-", " ".join(filter(None, words))) + ".csv"
+        return re.sub("[ /:]", "-", " ".join(filter(None, words))) + ".csv"
 
     @property
     def _label_words(self) -> str:

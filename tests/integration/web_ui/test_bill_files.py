@@ -54,7 +54,7 @@ def downloaded(site: Installation, query: str) -> tuple[str, str]:
 def test_the_file_of_a_team_says_whose_bill_it_is(site) -> None:
     name, text = downloaded(site, "by=item&label=team=tigers&month=2090-10&export=bill")
 
-    assert name == "bill-team-tigers-2090-10.csv"
+    assert name == "bill-team-tigers-2090-10-by-item.csv"
     assert {(row["bill of"], row["to"]) for row in table(text)} == {("team=tigers", "2090-10-31")}
 
 

@@ -61,7 +61,7 @@ def group_columns(bill: Bill, metrics: Sequence[str], name_cell: Callable[[str],
         return Cell(row.name)
 
     amounts = _amount_columns(bill, metrics)
-    shares = share_column(amounts[0], bill.rows) if amounts else []
+    shares = share_column(amounts[0], bill.rows, lambda row: not row.correction) if amounts else []
     return [TableColumn("name", label_title(bill.group_noun), name, style="explained"), *shares, *amounts]
 
 

@@ -251,27 +251,30 @@ def summed_column[T](
     return replace(column, sum=ColumnSum(unit.rounded(total), lambda row: amounts[id(row)][2], text))
 
 
-def share_column[T](column: TableColumn[T], rows: Sequence[T]) -> list[TableColumn[T]]:
+def share_column[T](
+    column: TableColumn[T], rows: Sequence[T], has_share: Callable[[T], bool] = lambda _row: True
+) -> list[TableColumn[T]]:
     """Returns a "Share" column, which shows each row's percentage of the total of `column`.
 
-    Credits have no share, and don't lower the total, so the shares add up to 100.
-    The result is a list with that one column, or an empty list if `column` has no total.
+    Negative rows, and those that `has_share` rejects, are left out of that total, so the shares add up to 100.
+    The result is a list with that one column, or an empty list if there is no total.
     """
-    summed = column.sum
-    if summed is None or summed.total <= 0:
+    if (summed := column.sum) is None:
         return []
-    amounts = [max(summed.amount(row), 0) for row in rows]
-    total = summed.total - sum(min(summed.amount(row), 0) for row in rows)
-    largest = max(amounts, default=0)
-    rounded = rounded_parts([100 * amount for amount in amounts], total)
-    whole_percents = {id(row): share // total for row, share in zip(rows, rounded, strict=True)}
+    amounts = {id(row): max(summed.amount(row), 0) if has_share(row) else 0 for row in rows}
+    total = summed.remainder(rows) + sum(amounts.values())
+    if total <= 0:
+        return []
+    largest = max(amounts.values(), default=0)
+    rounded = rounded_parts([100 * amount for amount in amounts.values()], total)
+    whole_percents = {key: share // total for key, share in zip(amounts, rounded, strict=True)}
 
     def cell(row: T) -> Cell:
-        percent = 100 * summed.amount(row) / total
+        percent = 100 * amounts[id(row)] / total
         if percent <= 0:
             return Cell()
         text = f"{whole_percents[id(row)]}%" if percent >= 1 else "<1%"
-        bar = round(100 * summed.amount(row) / largest, 1)
+        bar = round(100 * amounts[id(row)] / largest, 1)
         return Cell(text, round(Decimal(percent), 2), bar=bar)
 
     return [TableColumn("share", "Share", cell, "number", style="share")]
