@@ -85,7 +85,7 @@ def _hidden_quotas(answers: Sequence[Headroom], applied: Sequence[RawAppliedQuot
 
     The result is a list with one sentence, or an empty list if no quota was left out.
     """
-    shown = {limit.quota_name for answer in answers for limit in answer.limits}
+    shown = {limit.quota_name for answer in answers for limit in (*answer.limits, *answer.warning_limits)}
     names = ", ".join(sorted({limit.quota_name for limit in applied_limits(applied)} - shown))
     return [f"Use -o wide to also see the looser limits of {names}."] if names else []
 
@@ -183,5 +183,6 @@ def _sentences(answer: Headroom, requests: Sequence[RawQuotaRequest], *, name_bi
         for quota in answer.quotas
         if only_warns(quota)
     )
+    found += (f"{limit.quota_name} warns first. {limit.summary}." for limit in answer.warning_limits)
     contacts = {limit.quota_name: limit.quota["spec"].get("contact") for limit in answer.limits}
     return found + [f"Contact for {name}: {contact}" for name, contact in contacts.items() if contact]

@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 from apis.garden.v1beta1.wire.common import RawQuotaRef
 from apis.meta.unstructured import own_namespace, text_at
 from quotaapi.console.client.calls import if_allowed
-from quotaapi.console.model.charged import CLUSTER
+from quotaapi.console.model.charged import CLUSTER, ChargedObject
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.usage_reports import UsageQuery, read_usages
 from quotaapi.console.web.models.columns import charged_columns, namespace_cell
@@ -27,9 +27,8 @@ async def results(visit: Visit) -> Screen:
     if not (words := visit.query.get("q", "").strip()):
         return Screen("search", words="")
     found = await object_reader.findable(visit, words, UsageQuery())
-    objects = matching_rows(charged_columns(()), found.objects, words)
-    clusters = [obj for obj in objects if obj.type == CLUSTER]
-    others = [obj for obj in objects if obj.type != CLUSTER]
+    clusters = _matching([obj for obj in found.objects if obj.type == CLUSTER], words)
+    others = _matching([obj for obj in found.objects if obj.type != CLUSTER], words)
     owners = Counter(obj.owner for obj in found.objects if obj.type == CLUSTER and obj.owner)
     requests = matching_rows(request_columns(visit.currency), await quota_reader.requests(visit), words)
     return Screen(
@@ -45,6 +44,11 @@ async def results(visit: Visit) -> Screen:
         ),
         requests=listings.table_of_requests(visit, requests),
     )
+
+
+def _matching(objects: Sequence[ChargedObject], words: str) -> Sequence[ChargedObject]:
+    """Searches the text that a table of these objects shows. Its columns depend on the objects."""
+    return matching_rows(charged_columns(objects), objects, words)
 
 
 async def _namespaces(visit: Visit) -> list[str]:
