@@ -231,3 +231,41 @@ async def test_amounts_get_a_warning_if_they_only_just_fit(reviews: Reviews, cpu
     written = await reviews.served["quotareviews"].create(USER, NAMESPACE, question, WriteOptions())
 
     assert ("warnings" in decode_json(written.json()).value["status"]) == warns
+
+
+def many_types(cpus: Mapping[str, int]) -> Object:
+    machines = {name: {"cpu": str(count), "gpu": "0", "memory": "8Gi"} for name, count in cpus.items()}
+    return a_profile(name="many", machines=machines)
+
+
+def shoot_of_type(name: str) -> Object:
+    return a_shoot(name="new", profile="many", workers=[a_worker(machine=name, maximum=1)])
+
+
+async def test_the_alternatives_are_the_most_similar_types_that_are_admitted(reviews: Reviews) -> None:
+    await reviews.have(many_types({f"cpus-{count}": count for count in range(1, 301)}))
+
+    status = await reviews.answer(shoot_of_type("cpus-300"))
+
+    assert status["alternatives"] == [{"name": "worker", "machineTypes": [f"cpus-{n}" for n in range(16, 10, -1)]}]
+
+
+async def test_an_alternative_is_usable_and_allowed_by_every_quota(reviews: Reviews) -> None:
+    profile = many_types({"large": 8, "retired": 4, "unlisted": 2, "small": 1})
+    profile["spec"]["aws"]["constraints"]["machineTypes"][1]["usable"] = False
+    quota = a_quota(name="types")
+    quota["spec"]["machineTypes"] = ["retired", "small"]
+    await reviews.have(profile, quota, a_binding(name="types", quotas=["types"]))
+    large = a_shoot(name="new", profile="many", binding="types", workers=[a_worker(machine="large", maximum=1)])
+
+    assert (await reviews.answer(large))["alternatives"] == [{"name": "worker", "machineTypes": ["small"]}]
+
+
+async def test_a_policy_that_refuses_every_type_is_only_asked_about_a_few(reviews: Reviews) -> None:
+    await reviews.have(many_types({f"type-{number}": 1 for number in range(300)}))
+
+    with patch.object(StoreOptions, "validate", side_effect=StatusError(403, "Forbidden", "by a policy")) as validate:
+        status = await reviews.answer(shoot_of_type("type-0"))
+
+    assert "alternatives" not in status
+    assert validate.call_count < 30
