@@ -115,16 +115,10 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     """Formats the terms of a quota request as increases, as in "2 more GPUs, 14 more days of lifetime"."""
     metrics = dict_at(terms, "metrics")
     budget = dict_at(terms, "budget", "metrics")
-    parts = []
-    for name, amount in sorted(metrics.items()):
-        if name == COST:
-            parts.append(f"{readable(COST, amount)}{unit_suffix(COST, currency)} more per hour")
-            continue
-        noun = metric_noun(name, metrics)
-        singular = amount == "1" and metric_title(name) != name
-        parts.append(
-            f"{_without_millis(name, readable(name, amount))} more {noun.removesuffix('s') if singular else noun}"
-        )
+    parts = [
+        more_phrase(name, _without_millis(name, readable(name, amount)), currency, metrics)
+        for name, amount in sorted(metrics.items())
+    ]
     for name, amount in sorted(budget.items()):
         if name == COST:
             parts.append(f"{readable(COST, amount)}{unit_suffix(COST, currency)} more budget")
@@ -135,8 +129,17 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     return ", ".join(parts)
 
 
+def more_phrase(metric: str, amount: str, currency: str = "", among: Iterable[str] = ()) -> str:
+    """Describes an increase by a formatted amount, as in "1 more pod" or "2.41 EUR more per hour"."""
+    if metric == COST:
+        return f"{amount}{unit_suffix(COST, currency)} more per hour"
+    noun = metric_noun(metric, among)
+    is_singular = amount == "1" and metric_title(metric) != metric
+    return f"{amount} more {noun.removesuffix('s') if is_singular else noun}"
+
+
 def _without_millis(metric: str, amount: str) -> str:
-    """Writes an amount such as `2500m` as `2.5`, which is how the limits beside it are shown."""
+    """Writes an amount such as `500m` as `0.5`, which is how the limits beside it are shown."""
     nanos = parsed_nanos(amount)
     return decimal_text(nanos) if nanos and amount.endswith("m") and not is_size(metric) else amount
 

@@ -30,7 +30,7 @@ from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.client.error_messages import faults
 from quotaapi.console.model.bindings import has_access_ended
 from quotaapi.console.model.charged import CLUSTER
-from quotaapi.console.model.grant_effects import more_text
+from quotaapi.console.model.grant_effects import more_phrase, more_text
 from quotaapi.console.model.limits import (
     applied_budgets,
     declared_budgets,
@@ -56,7 +56,7 @@ from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
 from quotaapi.console.web.models.breakdowns import workloads_link
 from quotaapi.console.web.models.detail_columns import state_badge
-from quotaapi.console.web.models.fitting import limit_texts, machine_facts
+from quotaapi.console.web.models.fit.needs import limit_texts, machine_facts
 from quotaapi.console.web.models.form_fields import selector_text
 from quotaapi.console.web.models.object_columns import enforcement
 from quotaapi.console.web.models.price_fields import labels_text
@@ -180,6 +180,7 @@ _TEMPLATES.filters.update(
     machine_facts=machine_facts,
     minute=lambda text: f"{parse_rfc3339(text).astimezone(UTC):%Y-%m-%d %H:%M} UTC",
     money=PlainUnit.of(COST).text,
+    more_phrase=more_phrase,
     node_labels=labels_text,
     noun=metric_noun,
     only=only_metrics,

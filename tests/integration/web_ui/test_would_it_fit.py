@@ -12,7 +12,7 @@ from apis.garden.v1beta1.common.omitted_resources import OMITTED
 from apis.meta.types.quantity import nanos_of
 from tests.helpers.clients.api import Object, path_of
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_profile, a_quota, a_shoot, a_worker
+from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_profile, a_quota, a_shoot, a_worker, an_object
 from tests.helpers.ui.form_setup import items
 from tests.helpers.ui.installation import ADMIN, Installation, installed
 from tests.helpers.ui.notices import ERROR
@@ -24,6 +24,9 @@ pytestmark = pytest.mark.integration
 GPU = "requests.nvidia.com/gpu"
 CPU = "requests.cpu"
 MEMORY = "requests.memory"
+STORAGE = "requests.storage"
+VOLUMES = "persistentvolumeclaims"
+GOLD = "gold.storageclass.storage.k8s.io/"
 SEND = "Send the request"
 
 
@@ -279,12 +282,52 @@ def test_a_limit_and_a_budget_of_one_quota_lead_to_one_request_that_is_enough(si
     site.api("PATCH", f"namespaces/{team.home}/quotas/team", budget).raise_for_status()
     wait_until(lambda: "is spent" in team.check({CPU: "1"}).text("verdict"))
 
-    team.check({CPU: cpus}).press(SEND)
+    page = team.check({CPU: cpus})
+    page.fill({"More CPU budget": "1000"})
+    page.press(SEND)
 
     assert len(items(site, team.name, "quotarequests")) == 1
     assert not offers_a_request(team.check({CPU: cpus}))
     team.grant_all()
     assert team.check({CPU: cpus}).fits()
+
+
+@pytest.mark.parametrize("period", ["Once", "Month"])
+@pytest.mark.parametrize("limit", ["1", "10"])
+def test_the_member_says_how_much_more_budget_they_need(site, team: Team, period: str, limit: str) -> None:
+    team.limit({CPU: limit})
+    team.use({CPU: "1"})
+    budget = {"spec": {"budget": {"period": period, "metrics": {CPU: "1n"}}}}
+    site.api("PATCH", f"namespaces/{team.home}/quotas/team", budget).raise_for_status()
+    wait_until(lambda: "is spent" in team.check({CPU: "1"}).text("verdict"))
+
+    page = team.check({CPU: "1"})
+    if limit == "10":
+        page.press("Request more budget")
+
+    fields = {field.get("name"): field.get("value", "") for field in page.select("input")}
+    assert fields[f"spec.budget.metrics[{CPU}]"] == fields["spec.expirationTime"] == ""
+
+
+@pytest.mark.parametrize(
+    ("limits", "fields", "heading"),
+    [
+        ({"pods": "1"}, {"pods": "2"}, "Request 1 more pod"),
+        ({"cost": "1"}, {"cost": "3.41"}, "Request 2.41 more per hour"),
+        ({CPU: "1"}, {CPU: "31.5"}, "Request 30.5 more CPUs"),
+    ],
+)
+def test_the_missing_amount_is_named_in_plain_english(team: Team, limits, fields, heading: str) -> None:
+    team.limit(limits)
+
+    assert heading in team.check(fields).texts("form h2")
+
+
+@pytest.mark.parametrize(("limit", "action"), [("4", "Warn"), ("32", "Deny")])
+def test_a_warning_has_the_cpus_as_they_were_typed(team: Team, limit: str, action: str) -> None:
+    team.limit({CPU: limit}, action=action)
+
+    team.check({CPU: "30.5"}).shows("#verdict li", "30.5", limit)
 
 
 def test_no_request_is_offered_for_an_amount_that_would_spend_a_fresh_budget_at_once(team: Team) -> None:
@@ -392,6 +435,85 @@ def test_pods_must_also_fit_a_resource_quota(team: Team, monkeypatch, spec: Obje
     assert verdict(page) == expected
     assert mentions(page.text("verdict"), "ResourceQuota", "legacy") == (expected != "It fits")
     assert not offers_a_request(page)
+
+
+@pytest.mark.parametrize(
+    ("bounds", "fields", "expected"),
+    [
+        ({"max": {"storage": "10Gi"}}, {STORAGE: "10Gi"}, "It fits"),
+        ({"max": {"storage": "10Gi"}}, {STORAGE: "50Gi"}, "It may not fit"),
+        ({"max": {"storage": "10Gi"}}, {GOLD + STORAGE: "50Gi"}, "It may not fit"),
+        ({"max": {"storage": "10Gi"}}, {STORAGE: "50Gi", VOLUMES: "4"}, "It does not fit"),
+        ({"max": {"storage": "10Gi"}}, {STORAGE: "50Gi", VOLUMES: "5"}, "It may not fit"),
+        ({"min": {"storage": "10Gi"}}, {STORAGE: "5Gi"}, "It does not fit"),
+    ],
+)
+def test_storage_is_checked_against_a_limit_range(team: Team, bounds: Object, fields, expected: str) -> None:
+    team.limit({STORAGE: "100Gi", GOLD + STORAGE: "100Gi", VOLUMES: "9"})
+    team.set_defaults(type="PersistentVolumeClaim", **bounds)
+
+    page = team.check(fields)
+
+    assert verdict(page) == expected
+    assert mentions(page.text("verdict"), "LimitRange", "10Gi") == (expected != "It fits")
+
+
+@pytest.mark.parametrize(
+    ("entered", "limited"),
+    [
+        (STORAGE, VOLUMES),
+        (STORAGE, f"count/{VOLUMES}"),
+        (GOLD + STORAGE, GOLD + VOLUMES),
+        (GOLD + STORAGE, STORAGE),
+        ("services.loadbalancers", "services"),
+    ],
+)
+def test_an_amount_also_needs_the_objects_that_have_it(team: Team, monkeypatch, entered: str, limited: str) -> None:
+    amount = "50Gi" if entered.endswith(STORAGE) else "1"
+    team.limit({entered: amount})
+    assert team.check({entered: amount}).fits()
+
+    have_resource_quota(team, monkeypatch, {limited: "0"}, hard={limited: "0"})
+    team.check({entered: amount}).shows("#verdict.over li", "ResourceQuota", limited)
+
+    monkeypatch.undo()
+    team.limit({limited: "0"}, "department")
+    team.check({entered: amount}).shows("#verdict.over li", f"{team.home}/department")
+
+
+def test_a_resource_quota_without_a_status_is_a_doubt(team: Team, monkeypatch) -> None:
+    team.limit({CPU: "10"})
+    have_resource_quota(team, monkeypatch, {}, hard={"cpu": "4"})
+
+    assert verdict(team.check({CPU: "1"})) == "It may not fit"
+
+
+@pytest.mark.parametrize(
+    ("form", "fields", "fact"), [("fit", {}, "region"), ("fit-amounts", {"cpu": "1"}, "ResourceQuotas")]
+)
+def test_a_verdict_says_what_it_did_not_check(team: Team, form: str, fields: dict[str, str], fact: str) -> None:
+    team.bind("share", {"cpu": "20"})
+
+    team.check(fields, form).shows("#verdict.ok small", "Not checked", fact)
+
+
+@pytest.mark.parametrize("quotas", [["share"], []])
+def test_a_limit_range_explains_its_refusal_and_does_not_hide_the_type_that_fits(site, team: Team, quotas) -> None:
+    sizes = {"huge": 32, "tiny": 4} | {f"medium-{number}": 6 for number in range(6)}
+    machines = {name: {"cpu": str(cpus), "gpu": "0", "memory": "8Gi"} for name, cpus in sizes.items()}
+    spec = {"limits": [{"type": "Machine", "max": {"cpu": "4"}}]}
+    site.have(
+        a_profile(name=team.name, machines=machines),
+        an_object("ShootLimitRange", name="sizes", namespace=team.name, spec=spec),
+        a_quota(name="share", namespace=team.home, scope="project", metrics={"cpu": "100"}),
+        a_binding(namespace=team.name, quotas=quotas, quota_namespace=team.home),
+    )
+
+    page = team.check({"Machine type": f"{team.name}/aws/huge"}, "fit")
+
+    assert page.texts("section dt") == ["tiny"]
+    page.shows("#verdict.over li", "machine", "4 CPUs", 32, f"{team.name}/sizes")
+    assert "fit-" not in page.text("verdict")
 
 
 def test_storage_only_counts_against_a_binding_that_the_user_chooses(team: Team) -> None:

@@ -3,10 +3,8 @@
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, field
 
-from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
 from admission.quota.model.refusal import unspecified
 from admission.quota.model.usage import QuotaLimit, Usage, encode
-from apis.garden.v1beta1.common.metric_names import ACCELERATORS, DEVICES_OF_CLASS
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.refusal_causes import (
@@ -22,6 +20,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import (
 )
 from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
+from quotaapi.console.model.resource_quotas import ResourceQuota
 from quotaapi.console.plugin.why.needs import Need, Timing, total_of
 from quotaapi.console.plugin.why.shortages import shortage_text
 
@@ -41,20 +40,24 @@ class Account:
     namespaces: set[str] = field(default_factory=set)
     only_warns: bool = False
     needs_binding: bool = False
-    is_resource_quota: bool = False
+    resource_quota: ResourceQuota | None = None
     condition: str = ""
     next_steps: NextSteps = NO_NEXT_STEPS
+
+    @property
+    def is_resource_quota(self) -> bool:
+        return self.resource_quota is not None
 
     def covers(self, need: Need) -> bool:
         return need.namespace in self.namespaces and (not self.needs_binding or self.quota in need.bound_quotas)
 
     def condition_for(self, metric: str, needs: Sequence[Need]) -> str:
-        """Returns the `condition` for one limit. Unlike the meter, a ResourceQuota doesn't count slices as GPUs."""
-        names = {name for need in needs for name in need.created | need.final.keys()}
-        has_slices = any(DEFAULT_WEIGHTS.weight(name) or name.endswith(DEVICES_OF_CLASS) for name in names)
-        if self.is_resource_quota and metric in ACCELERATORS and has_slices:
-            return "that ResourceQuota counts slices and ResourceClaims"
-        return self.condition
+        """Returns the `condition` for one limit."""
+        if self.resource_quota is None:
+            return self.condition
+        return self.resource_quota.condition(
+            metric, (name for need in needs for name in need.created | need.final.keys())
+        )
 
 
 @dataclass(slots=True)
@@ -142,7 +145,7 @@ class Verdict:
         condition = account.condition_for(metric, needs)
         if account.only_warns or not is_enforced:
             if is_exceeded:
-                self.warnings.append(refusal_message([shortage(total.least)]))
+                self.warnings.append(refusal_message([shortage(total.least)], is_warning=True))
         elif is_exceeded and not condition:
             objection = {"reason": OBJECTION, "message": text(total.least)}
             self.causes.append(objection if account.is_resource_quota else asdict(shortage(total.least).cause()))

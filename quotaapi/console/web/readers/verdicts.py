@@ -10,9 +10,9 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import path_of
 from quotaapi.console.model.review import Answer
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.web.models import fitting
+from quotaapi.console.web.models.fit.increases import further_requests, increases
+from quotaapi.console.web.models.fit.needs import Need, deciding
 from quotaapi.console.web.models.form_fields import name_suffix
-from quotaapi.console.web.models.increases import further_requests, increases
 from quotaapi.console.web.visit import Visit
 
 
@@ -23,17 +23,17 @@ async def review(visit: Visit, question: Object) -> Object:
 
 
 async def verdict(
-    visit: Visit, answer: Answer, needs: Sequence[fitting.Need], applied: Sequence[RawAppliedQuota]
+    visit: Visit, answer: Answer, needs: Sequence[Need], applied: Sequence[RawAppliedQuota]
 ) -> dict[str, object]:
     """Returns the template variables for `verdict.html`. Raises KubeError."""
     requests = await quota_reader.listed_requests(visit, visit.namespace) if answer.too_low else None
-    lacking = list(increases(answer, needs, applied, requests or (), visit.clock()))
+    lacking = list(increases(answer, needs, applied, requests or ()))
     may_ask = answer.can_be_requested and await visit.may("create", "quotarequests", visit.namespace)
     offered = [increase for increase in lacking if may_ask and not increase.is_covered]
     offered.sort(key=lambda increase: not increase.limits)
     return {
         "answer": answer,
-        "needs": fitting.deciding(needs),
+        "needs": deciding(needs),
         "increases": lacking,
         "offered": offered,
         "further_requests": further_requests(offered[1:]),

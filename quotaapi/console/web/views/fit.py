@@ -11,21 +11,16 @@ from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object
-from quotaapi.console.model.headroom import Headroom
 from quotaapi.console.model.review import Answer
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.web.models import fitting
+from quotaapi.console.web.models.fit.needs import needs_of_review
 from quotaapi.console.web.models.form_fields import Form, integer, name_suffix
 from quotaapi.console.web.readers import pickers, verdicts
 from quotaapi.console.web.visit import Screen, Visit
 
 _DEFAULTS: Final = {"binding": "", "machine": "", "volume": "", "least": "1", "most": "2", "size": "20"}
 _MAX_GROUPS: Final = 3
-_MAX_TYPES: Final = 6
-"""Limits the search for alternative machine types, because each attempt costs a QuotaReview.
-
-Only the most similar types are tried, and only for the first few worker groups.
-"""
+"""The maximum number of worker groups that the reason of a quota request describes."""
 
 
 async def cluster(visit: Visit) -> Screen:
@@ -51,22 +46,16 @@ async def _answer(
     visit: Visit, shoot: Object, offers: Mapping[str, Object], applied: Sequence[RawAppliedQuota]
 ) -> dict[str, object]:
     """Sends a QuotaReview for the cluster, and returns the template variables that display the result."""
-    review = await _review(visit, shoot)
-    needs = fitting.needs_of_review(review, applied)
-    other_types = {}
+    review = await verdicts.review(visit, new_object("QuotaReview", spec={"shoot": shoot}))
+    offered = {}
     reason = ""
     # The review only lists quotas if the cluster is valid.
-    if review.get("quotas") and not review["allowed"]:
+    if "quotas" in review and not review["allowed"]:
         offer = offers.get(f"{text_at(shoot, 'spec', 'cloud', 'profile')}/{provider_of(shoot)}", {})
-        headroom = fitting.headroom_of_review(review, applied)
-        other_types = await _other_types(visit, shoot, needs, headroom, offer.get("machineTypes", ()))
+        offered = {machine["name"]: machine for machine in offer.get("machineTypes", ())}
         reason = _reason(shoot)
-    verdict = await verdicts.verdict(visit, Answer.of(review), needs, applied)
-    return {"review": review, "other_types": other_types, "reason": reason, **verdict}
-
-
-async def _review(visit: Visit, shoot: Object) -> Object:
-    return await verdicts.review(visit, new_object("QuotaReview", spec={"shoot": shoot}))
+    verdict = await verdicts.verdict(visit, Answer.of(review), needs_of_review(review, applied), applied)
+    return {"review": review, "machine_types": offered, "reason": reason, **verdict}
 
 
 def _reason(shoot: Object) -> str:
@@ -77,32 +66,6 @@ def _reason(shoot: Object) -> str:
         if "autoScalerMax" in worker and "machineType" in worker
     ]
     return f"For a cluster with {', '.join(groups)}." if groups else "For a cluster."
-
-
-async def _other_types(
-    visit: Visit, shoot: Object, needs: Sequence[fitting.Need], headroom: Headroom, offered: Sequence[Object]
-) -> dict[str, list[Object]]:
-    """Finds alternative machine types for each worker group.
-
-    A type is only returned if the cluster would be admitted with it.
-    """
-    types = {machine_type["name"]: machine_type for machine_type in offered}
-    usable = fitting.allowed_types(offered, headroom)
-    found = {}
-    for _, worker in workers_of(shoot)[:_MAX_GROUPS]:
-        own = worker.get("machineType", "")
-        machines = worker.get("autoScalerMax")
-        if own not in types or not isinstance(machines, int):
-            continue  # these fields are left to a limit range's defaults
-        admitted = []
-        for machine in fitting.candidates(needs, usable, types[own], machines)[:_MAX_TYPES]:
-            worker["machineType"] = machine["name"]
-            if (await _review(visit, shoot))["allowed"]:
-                admitted.append(machine)
-        worker["machineType"] = own
-        if admitted:
-            found[text_at(worker, "name")] = admitted
-    return found
 
 
 async def _described(form: Form, offers: Mapping[str, Object]) -> Object:

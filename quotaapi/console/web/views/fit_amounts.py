@@ -22,9 +22,10 @@ from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applie
 from quotaapi.console.model.review import Answer
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.text.display import unenforced
-from quotaapi.console.web.models import fit_questions, fitting
-from quotaapi.console.web.models.fit_admission import under_meter, under_resource_quotas
-from quotaapi.console.web.models.fit_questions import Question
+from quotaapi.console.web.models.fit import questions
+from quotaapi.console.web.models.fit.admission import under_meter, under_resource_quotas
+from quotaapi.console.web.models.fit.needs import needs_of_review
+from quotaapi.console.web.models.fit.questions import Question
 from quotaapi.console.web.models.form_fields import Form
 from quotaapi.console.web.readers import verdicts
 from quotaapi.console.web.visit import Screen, Visit
@@ -50,12 +51,12 @@ async def amounts(visit: Visit) -> Screen:
         with visit.attempt():
             answer = await _answer(visit, applied, bindings)
     bound = _restricted(_listed_by(bindings.values(), applied))
-    others = bound | {metric for metric in _restricted(selecting) if not fit_questions.is_of_pods(metric)}
+    others = bound | {metric for metric in _restricted(selecting) if not questions.is_of_pods(metric)}
     if others and COST in _restricted(selecting):
         others.add(COST)
     return Screen(
         "fit_amounts",
-        pod_metrics=fit_questions.pod_fields(_restricted(selecting)),
+        pod_metrics=questions.pod_fields(_restricted(selecting)),
         other_metrics=sorted(others),
         bindings=bindings if bound else {},
         default_binding=next(iter(bindings), "") if verdicts.are_alike(bindings.values()) else _UNCHOSEN,
@@ -83,7 +84,7 @@ def _binding(form: Form, applied: Sequence[RawAppliedQuota], bindings: Mapping[s
     """Returns the `Kind/name` of the binding to check, or "" for none. Raises ConsoleError if it is gone."""
     binding = form.get("binding", "")
     if binding.startswith(_UNLESS_LOCAL):
-        entered = fit_questions.about_amounts(form).usage.keys() - {COST, CLAIM_COUNT}
+        entered = questions.about_amounts(form).usage.keys() - {COST, CLAIM_COUNT}
         binding = "" if entered and entered <= _local_metrics(applied) else binding.removeprefix(_UNLESS_LOCAL)
     if binding == _UNCHOSEN:
         raise ConsoleError.at("binding", "Choose the binding that these amounts are for, or None")
@@ -101,12 +102,12 @@ async def _answer(
     if "binding" not in visit.form:
         meter = PODS
         meter_spec = await _meter_spec(visit, meter)
-        question = fit_questions.about_pods(visit.form, await _core_items(visit, "limitranges"), meter_spec)
+        question = questions.about_pods(visit.form, await _core_items(visit, "limitranges"), meter_spec)
         if COST in question.unknown and _spent_money(quotas):
             # Pods cost something, and a spent budget refuses any cost, so the amount doesn't matter.
             question = replace(question, usage=question.usage | {COST: Nanos(1)})
     else:
-        question = fit_questions.about_amounts(visit.form)
+        question = await _about_amounts(visit, binding)
         meters = set(map(meter_for, question.usage.keys() - {COST, CLAIM_COUNT}))
         meter = meters.pop() if len(meters) == 1 and not binding else ""
         meter_spec = await _meter_spec(visit, meter) if meter else None
@@ -118,10 +119,20 @@ async def _answer(
         answer = replace(answer, warnings=[*answer.warnings, *inactive])
     if not binding:
         answer = await _with_resource_quotas(visit, answer, question)
-    needs = [need for need in fitting.needs_of_review(status, applied) if need.of.metric not in question.unknown]
+    needs = [need for need in needs_of_review(status, applied) if need.of.metric not in question.unknown]
     if reviewed.shortages and not answer.shortages:
         needs = [replace(need, is_enforced=False) for need in needs]
-    return await verdicts.verdict(visit, answer, needs, applied)
+    return {"binding": binding, **await verdicts.verdict(visit, answer, needs, applied)}
+
+
+async def _about_amounts(visit: Visit, binding: str) -> Question:
+    entered = questions.about_amounts(visit.form)
+    if binding:
+        return entered
+    question = questions.with_objects(entered)
+    if not question.usage.get(questions.STORAGE):
+        return question
+    return questions.with_volume_bounds(question, entered.usage, await _core_items(visit, "limitranges"))
 
 
 def _completed(answer: Answer, question: Question, quotas: Sequence[RawAppliedQuota]) -> Answer:
@@ -130,7 +141,7 @@ def _completed(answer: Answer, question: Question, quotas: Sequence[RawAppliedQu
         answer,
         shortages=[shortage for shortage in answer.shortages if not _is_guessed(shortage, question)],
         objections=[*map(Fault, question.objections), *answer.objections],
-        unchecked=list(_doubts(question, quotas)),
+        unchecked=[*question.doubts, *_doubts(question, quotas)],
     )
 
 

@@ -29,8 +29,8 @@ from quotaapi.console.text.names import metric_word, quota_name_of
 from quotaapi.console.web import confirming
 from quotaapi.console.web.confirming import Review
 from quotaapi.console.web.models.differences import entered
+from quotaapi.console.web.models.fit.increases import THEN
 from quotaapi.console.web.models.form_fields import Form, name_suffix, terms, terms_form, terms_settings
-from quotaapi.console.web.models.increases import THEN
 from quotaapi.console.web.readers import listings
 from quotaapi.console.web.views import start
 from quotaapi.console.web.visit import Screen, Visit, fingerprint

@@ -3,26 +3,26 @@
 A QuotaReview checks amounts as if a Meter refused them, and knows nothing of Kubernetes' own ResourceQuotas.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from admission.meter_pricing.charged_metrics import meter_for
-from admission.meter_pricing.gpu_slices import DEFAULT_WEIGHTS
-from admission.meter_pricing.pod_resources import amounts
-from apis.garden.v1beta1.common.amounts import in_one_unit
+from admission.quota.model.refusal import exceeded, unspecified
 from apis.garden.v1beta1.common.fields import METER_ONLY_OBSERVES, METER_ONLY_WARNS, enforced_condition, quota_of
-from apis.garden.v1beta1.common.metric_names import ACCELERATORS, format_of
+from apis.garden.v1beta1.common.metric_names import ACCELERATORS
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.metering.meter import DENY
 from apis.garden.v1beta1.quotas.budget import limited_metrics
 from apis.garden.v1beta1.quotas.refusal_causes import refusal_message
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
-from apis.meta.types.quantity import Quantity
-from apis.meta.unstructured import at, dict_at, text_at
+from apis.meta.unstructured import dict_at, text_at
 from apis.meta.values import Object
 from quotaapi.console.client.error_messages import Fault
 from quotaapi.console.model.estimates import resource_quota_metric
+from quotaapi.console.model.resource_quotas import ResourceQuota
 from quotaapi.console.model.review import Answer
-from quotaapi.console.web.models.fit_questions import Question
+from quotaapi.console.web.models.fit.needs import limit_texts
+from quotaapi.console.web.models.fit.questions import Question
 
 
 def under_meter(answer: Answer, quotas: Sequence[RawAppliedQuota], meter: str, meter_spec: Object | None) -> Answer:
@@ -37,7 +37,7 @@ def under_meter(answer: Answer, quotas: Sequence[RawAppliedQuota], meter: str, m
     lenient = list(filter(_has_lenient_meter, short))
     is_certain = meter_spec["action"] != DENY if meter_spec else any(_only_needs(meter, quota) for quota in lenient)
     if is_certain:
-        warnings = [refusal_message(answer.shortages), *answer.warnings]
+        warnings = [refusal_message(answer.shortages, is_warning=True), *answer.warnings]
         return replace(answer, shortages=(), warnings=warnings)
     if lenient != short or (meter_spec and not any(_only_needs(meter, quota) for quota in lenient)):
         return answer
@@ -58,28 +58,25 @@ def under_resource_quotas(answer: Answer, question: Question, resource_quotas: S
     """Adds the objections of a namespace's ResourceQuotas. One that may not count the objects only adds a doubt."""
     objections = list(answer.objections)
     unchecked = list(answer.unchecked)
-    has_slices = any(map(DEFAULT_WEIGHTS.weight, question.usage))
-    for quota in resource_quotas:
-        has_scopes = at(quota, "spec", "scopes") or at(quota, "spec", "scopeSelector")
-        for name in dict_at(quota, "spec", "hard"):
-            if not (problem := _problem(question, quota, name)):
-                continue
-            if has_scopes or (has_slices and resource_quota_metric(name) in ACCELERATORS):
-                unchecked.append(f"{problem} It may not count these objects.")
+    for obj in resource_quotas:
+        quota = ResourceQuota.of(obj, dict_at(obj, "status", "used"))
+        if not quota.uncounted.isdisjoint(question.usage):
+            unchecked.append(f"The ResourceQuota {quota.name} hasn't counted the existing objects yet.")
+        for metric, problem in _problems(question, quota):
+            if condition := quota.condition(metric, question.usage):
+                unchecked.append(f"{problem} That is if {condition}.")
             else:
                 objections.append(Fault(problem))
     return replace(answer, objections=objections, unchecked=unchecked)
 
 
-def _problem(question: Question, quota: Object, name: str) -> str:
-    """Says why one limit of a ResourceQuota refuses the objects. Returns "" if it doesn't."""
-    metric = resource_quota_metric(name)
-    subject = f"The ResourceQuota {quota['metadata']['name']}"
-    if metric in question.omitted:
-        return f"{subject} requires a value for {metric}."
-    hard = amounts(dict_at(quota, "spec", "hard"))[name]
-    left = max(0, hard - amounts(dict_at(quota, "status", "used")).get(name, 0))
-    if (needed := question.usage.get(metric, 0)) <= left:
-        return ""
-    _, needed_text, left_text = in_one_unit(metric, Quantity(hard, format_of(metric)), needed, left)
-    return f"{subject} has {left_text} left of {name}, and this needs {needed_text}."
+def _problems(question: Question, quota: ResourceQuota) -> Iterator[tuple[str, str]]:
+    """Yields the metric of each limit that refuses the objects, and a sentence that says why."""
+    ref = QuotaRef("", quota.name)
+    subject = f"The ResourceQuota {quota.name}"
+    for omitted in unspecified(ref, quota.limits, question.omitted):
+        metric = resource_quota_metric(omitted.name)
+        yield metric, f"{subject} requires a value for {metric}."
+    for limit in exceeded(ref, quota.limits, quota.used, question.usage):
+        texts = limit_texts(limit)
+        yield limit.metric, f"{subject} has {texts['left']} left of {limit.name}, and this needs {texts['needs']}."

@@ -1,27 +1,19 @@
-"""Computes the answer for the "Would it fit?" form.
+"""Reads from a QuotaReview how much of each limit something needs, and formats that for "Would it fit?"."""
 
-The form describes a Gardener cluster, pods or other amounts. The server checks it in a QuotaReview, and this
-module interprets the result. The answer says by how much each quota would be exceeded, and which other
-machine types might fit.
-"""
-
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
 from typing import Any, Final, cast
 
 from apis.garden.v1beta1.common.amounts import exact_text, in_one_unit, is_size, parsed_nanos
-from apis.garden.v1beta1.common.fields import Action, action_of, quota_of
+from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST, format_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.cloudprofile import MACHINE_PRICE
 from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.meta.types.quantity import NANOS, Quantity, coerce, nanos_of, text_of
-from apis.meta.types.units import spent_during, to_nano_hours
 from apis.meta.values import Object
-from quotaapi.console.model.headroom import Headroom
-from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.model.limits import AppliedLimit, applied_limits
 
 _MEBI: Final = 2**20 * NANOS
 _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: MACHINE_PRICE}
@@ -44,7 +36,7 @@ class Need:
 
     @property
     def only_warns(self) -> bool:
-        return action_of(self.of.quota) is Action.WARN or not self.is_enforced
+        return self.of.only_warns or not self.is_enforced
 
     def texts(self) -> dict[str, str]:
         """Returns the amounts `hard`, `left`, `needs` and `missing`, formatted for display."""
@@ -74,29 +66,6 @@ def _texts(metric: str, hard: Quantity, used: int, needed: int) -> dict[str, str
     return texts
 
 
-def lacking(quota: RawAppliedQuota, now: datetime) -> Object:
-    """Suggests the amounts for a request to raise an AppliedQuota.
-
-    For each limit that is exceeded, it suggests the excess. For each budget, it suggests the extra amount
-    needed to keep spending at the current rate until the budget renews.
-    """
-    over = (limit for limit in applied_limits([quota]) if limit.level == "over")
-    metrics = {
-        limit.name: exact_text(Quantity(limit.used_nanos - limit.limit.nanos, limit.limit.format)) for limit in over
-    }
-    budgets = {}
-    end = {}
-    for budget in applied_budgets([quota], now):
-        use = budget.use
-        seconds = int(((budget.renews or budget.now) - budget.now).total_seconds())
-        missing = use.spent + to_nano_hours(spent_during(use.rate, seconds * 1000)) - use.hard
-        if missing > 0 or use.is_exhausted:
-            # Ask for one more unit, because a budget that is exactly spent still causes refusals.
-            budgets[budget.name] = f"{missing // use.unit.nanos + 1}{'Gi' * use.is_size}"
-            end = {"expirationTime": f"{budget.renews - timedelta(days=1):%Y-%m-%d}"} if budget.renews else {}
-    return {"metrics": metrics, "budget": {"metrics": budgets}, **end}
-
-
 def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[Need]:
     """Returns a Need for each limit in a QuotaReview's status.
 
@@ -117,29 +86,6 @@ def needs_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> list[
     return found
 
 
-def headroom_of_review(review: Object, applied: Sequence[RawAppliedQuota]) -> Headroom:
-    """Returns a Headroom whose `quotas` are the ones that the reviewed cluster would count against.
-
-    They are picked from `applied`. The Headroom has no `limits`.
-    """
-    charged = {QuotaRef(quota["namespace"], quota["name"]) for quota in review.get("quotas", ())}
-    return Headroom((), [quota for quota in applied if quota_of(quota) in charged], ())
-
-
-def allowed_types(types: Iterable[Object], headroom: Headroom) -> list[Object]:
-    """Returns the machine types that the quotas allow.
-
-    If the budget for a metric is spent, the types that use that metric are left out.
-    """
-    names = headroom.machine_types
-    spent = [budget.metric for budget in headroom.spent]
-    return [
-        machine
-        for machine in types
-        if (names is None or machine["name"] in names) and not any(map(resources_of(machine).get, spent))
-    ]
-
-
 def deciding(needs: Iterable[Need]) -> list[Need]:
     """Returns one Need for each metric whose usage would change.
 
@@ -155,34 +101,9 @@ def deciding(needs: Iterable[Need]) -> list[Need]:
     return sorted(found.values(), key=lambda need: (not need.missing, need.of.metric))
 
 
-def candidates(needs: Sequence[Need], types: Sequence[Object], chosen: Object, machines: int) -> list[Object]:
-    """Returns the machine types that could replace `chosen` without exceeding any limit.
-
-    The most similar types come first. The API can still refuse any of them, because it also checks limit
-    ranges and policies.
-    """
-    old = resources_of(chosen)
-    denying = [need for need in needs if not need.only_warns]
-
-    def fits(new: Mapping[str, int]) -> bool:
-        change = {metric: (new[metric] - old[metric]) * machines for metric in old}
-        return not any(Need(need.of, need.nanos + change.get(need.of.metric, 0)).missing for need in denying)
-
-    def distance(machine: Object) -> list[int]:
-        return [abs(nanos - old[metric]) for metric, nanos in resources_of(machine).items()]
-
-    others = (machine for machine in types if machine["name"] != chosen["name"])
-    return sorted((machine for machine in others if fits(resources_of(machine))), key=distance)
-
-
-def resources_of(machine: Object) -> dict[str, int]:
-    """Returns the quota usage of one machine of the given type, as a mapping from metric to nanos."""
-    return {metric: nanos_of(coerce(machine.get(field, 0)) or "0") for metric, field in _MACHINE_FIELDS.items()}
-
-
 def machine_facts(machine: Object) -> str:
     """Describes a machine type, as in "4 CPUs, 61Gi, 1 GPU, 0.9 per hour"."""
-    nanos = resources_of(machine)
+    nanos = {metric: nanos_of(coerce(machine.get(field, 0)) or "0") for metric, field in _MACHINE_FIELDS.items()}
     text = {metric: in_one_unit(metric, Quantity(amount, format_of(metric)))[0] for metric, amount in nanos.items()}
     cpus, gpus = (f"{text[metric]} {metric.upper()}{'s' * (nanos[metric] != NANOS)}" for metric in ("cpu", "gpu"))
     price = f"{text[COST]} per hour" if MACHINE_PRICE in machine else ""

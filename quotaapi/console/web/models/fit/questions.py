@@ -1,11 +1,12 @@
 """Turns the two forms for amounts in "Would it fit?" into questions for the server.
 
 The form for pods describes a pod with one container, whose usage is worked out as in `kubectl quota why`. The other
-form takes any remaining metrics as they are, like a QuotaClaim.
+form takes any remaining metrics. With a binding, they are those of a QuotaClaim. Without one, they may belong to
+Kubernetes objects, such as volumes.
 """
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from admission.meter_pricing.charged_metrics import meter_for
@@ -13,11 +14,18 @@ from admission.meter_pricing.gpu_slices import GpuWeights
 from admission.meter_pricing.pod_resources import amounts, with_default_requests
 from admission.quota.model.usage import Usage
 from apis.garden.v1beta1.common.amounts import decimal_text, is_size
-from apis.garden.v1beta1.common.metric_names import CLAIM_COUNT, COST, GPUS, is_extended_resource, is_integer_metric
+from apis.garden.v1beta1.common.metric_names import (
+    CLAIM_COUNT,
+    COST,
+    GPUS,
+    OF_STORAGE_CLASS,
+    is_extended_resource,
+    is_integer_metric,
+)
 from apis.garden.v1beta1.common.omitted_resources import Omitted, omitted_resources
-from apis.garden.v1beta1.metering.meter import PODS, count_metric
+from apis.garden.v1beta1.metering.meter import PODS, SERVICES, VOLUME_CLAIMS, count_metric
 from apis.meta.types.quantity import NANOS
-from apis.meta.types.units import Nanos
+from apis.meta.types.units import ZERO, Nanos
 from apis.meta.unstructured import dict_at, list_at
 from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError
@@ -29,6 +37,8 @@ POD_FIELDS: Final = "metrics"
 OTHER_FIELDS: Final = "amounts"
 """The prefixes of the two forms' fields, as in `metrics[requests.cpu]`."""
 
+STORAGE: Final = "requests.storage"
+
 _USUAL: Final = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 _COUNTS: Final = (PODS, count_metric(PODS))
 _SMALLEST_SIZE: Final = 2**10 * NANOS
@@ -38,14 +48,15 @@ _SMALLEST_SIZE: Final = 2**10 * NANOS
 class Question:
     """The usage to review, and what is known about it without asking the server.
 
-    `objections` are the reasons why Kubernetes would refuse the pods. `unknown` are the metrics that the objects may
-    use, although `usage` lacks them.
+    `objections` are the reasons why Kubernetes would refuse the objects, and `doubts` those why it might. `unknown` are
+    the metrics that the objects may use, although `usage` lacks them.
     """
 
     usage: Usage
     omitted: Omitted = field(default_factory=dict)
     objections: Sequence[str] = ()
     unknown: Collection[str] = ()
+    doubts: Sequence[str] = ()
 
 
 def is_of_pods(metric: str) -> bool:
@@ -95,6 +106,48 @@ def about_amounts(form: Form) -> Question:
     may_cost = COST not in given and any(nanos and meter_for(metric) for metric, nanos in given.items())
     # Every charged object is a claim, or has one.
     return Question({CLAIM_COUNT: NANOS} | given, unknown=[COST] if may_cost else ())
+
+
+def with_objects(question: Question) -> Question:
+    """Adds the amounts that follow from those that were entered. For example, storage needs at least one volume."""
+    usage = dict(question.usage)
+    of_classes = [metric.partition(OF_STORAGE_CLASS) for metric in usage if OF_STORAGE_CLASS in metric]
+    for name, _, general in of_classes:
+        if general == STORAGE and usage[f"{name}{OF_STORAGE_CLASS}{STORAGE}"]:
+            usage.setdefault(f"{name}{OF_STORAGE_CLASS}{VOLUME_CLAIMS}", NANOS)
+    for general in (STORAGE, VOLUME_CLAIMS):
+        if parts := [nanos for metric, nanos in usage.items() if metric.endswith(OF_STORAGE_CLASS + general)]:
+            usage[general] = max(sum(parts, ZERO), usage.get(general, ZERO))
+    for meter in (VOLUME_CLAIMS, SERVICES):
+        if any(nanos and meter_for(metric) == meter for metric, nanos in usage.items()):
+            counts = (meter, count_metric(meter))
+            least = max(NANOS, usage.get(f"{meter}.loadbalancers", ZERO))
+            usage |= dict.fromkeys(counts, max((usage[name] for name in counts if name in usage), default=least))
+    return replace(question, usage=usage)
+
+
+def with_volume_bounds(question: Question, entered: Usage, limit_ranges: Sequence[Object] | None) -> Question:
+    """Adds what LimitRanges say about the storage in a question from `with_objects`. Pass None if they are unknown.
+
+    They bound each volume, but the form only has the total size and, if a quota limits it, the number of volumes.
+    """
+    if limit_ranges is None:
+        return replace(question, doubts=["You may not list the LimitRanges, which can limit the size of each volume."])
+    size = question.usage[STORAGE]
+    count = question.usage[VOLUME_CLAIMS] // NANOS
+    is_counted = count and any(metric.endswith(VOLUME_CLAIMS) for metric in entered)
+    objections = []
+    doubts = []
+    for item in limit_range_items(limit_ranges, "PersistentVolumeClaim"):
+        if size < count * amounts(item.get("min")).get("storage", 0):
+            objections.append(f"A LimitRange requires at least {item['min']['storage']} for each volume.")
+        if size > (most := amounts(item.get("max")).get("storage", size)):
+            bound = f"A LimitRange allows at most {item['max']['storage']} for each volume"
+            if is_counted and size > count * most:
+                objections.append(f"{bound}.")
+            else:
+                doubts.append(f"{bound}, so this only fits if it is divided into volumes that small.")
+    return replace(question, objections=objections, doubts=doubts)
 
 
 def _entered(form: Form, prefix: str) -> dict[str, Nanos]:
