@@ -50,7 +50,7 @@ def report(site: Installation, capsys: pytest.CaptureFixture[str], *flags: str) 
 def test_the_web_ui_shows_pods_first_and_machines_apart(site) -> None:
     page = Reader(site.url, ADMIN, "/bill")
 
-    assert page.texts(".totals li")[1:] == ["GPU hours 60.00", "CPU hours 410.00", "Memory 800.00 GiB hours"]
+    assert page.texts(".totals li")[2:] == ["GPU hours 60.00", "CPU hours 410.00", "Memory 800.00 GiB hours"]
     page.shows("#machines", "Machine CPU hours: 20.00", "Machine memory: 80.00")
     assert list(page.rows()[-1].items())[3:8] == [
         ("GPU hours", "60.00"),
