@@ -50,3 +50,11 @@ def test_a_table_shows_a_budget_as_of_now_and_not_of_the_last_write(now: str, sh
     quota = a_quota() | {"status": {"budget": budget | {"metrics": {"gpu": gpu}}}}
 
     assert shown in cells(QUOTA, quota, NO_HEADER, now=datetime.fromisoformat(now).replace(tzinfo=UTC))
+
+
+def test_a_message_says_that_the_time_of_running_out_depends_on_the_rate() -> None:
+    runs_out = datetime(2026, 5, 28, 10, tzinfo=UTC)
+
+    use = BudgetUse("gpu", False, NanoHours(nanos_of("500")), NanoHours(nanos_of("410")), nanos_of("2"), runs_out)
+
+    assert "runs out at 2026-05-28T10:00:00Z at the current rate" in str(use)
