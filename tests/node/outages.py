@@ -2,6 +2,7 @@
 
 from datetime import datetime
 
+from admission.enforcement.gaps import RESTORE
 from apis.meta.clock import utc_now
 from tests.helpers.server.process import GROUP_PATH
 from tests.node.installation import OURS, Team
@@ -37,23 +38,26 @@ def prolong(began: float) -> None:
     until(lambda: now() > began + _GAP_SECONDS)
 
 
-def gaps_since(team: Team, began: float) -> list[tuple[float, float]]:
-    """Returns the gaps on the team's bill that have ended after `began`, in seconds relative to that Unix time."""
+def gaps_since(team: Team, began: float, *, ignoring: str | None = None) -> list[tuple[float, float]]:
+    """Returns the gaps on the team's bill that have ended after `began`, in seconds relative to that Unix time.
+
+    It leaves out those whose cluster is `ignoring`.
+    """
     path = f"{GROUP_PATH}/namespaces/{team.name}/bills?from=2000-01-01"
     (bill,) = decode(team.node.kubectl("get", "--raw", path))["items"]
 
     def relative(text: str) -> float:
         return datetime.fromisoformat(text).timestamp() - began
 
-    ended = [gap for gap in bill.get("gaps", ()) if "endTime" in gap]
+    ended = [gap for gap in bill.get("gaps", ()) if "endTime" in gap and gap.get("cluster", "") != ignoring]
     gaps = [(relative(gap["startTime"]), relative(gap["endTime"])) for gap in ended]
     return [(start, end) for start, end in gaps if end > 0]
 
 
-def assert_gap(team: Team, began: float, ended: float) -> None:
-    """Asserts that the bill lists the outage between these Unix times as one gap."""
-    until(lambda: len(gaps_since(team, began)), 1)
-    ((start, end),) = gaps_since(team, began)
+def assert_gap(team: Team, began: float, ended: float, *, restores: int = 0) -> None:
+    """Asserts that the bill lists the outage between these Unix times as one gap, and one more for each restore."""
+    until(lambda: len(gaps_since(team, began)), 1 + restores)
+    ((start, end),) = gaps_since(team, began, ignoring=RESTORE)
     print(f"an outage of {ended - began:.0f} s is listed from {start:.0f} s to {end:.0f} s")  # noqa: T201
     assert abs(start) <= _TOLERANCE_SECONDS
     assert abs(began + end - ended) <= _TOLERANCE_SECONDS

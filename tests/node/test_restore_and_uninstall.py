@@ -86,7 +86,7 @@ def test_after_losing_all_volumes_nothing_is_admitted_and_a_backup_is_restored(
         until(team.charged_objects, {"before", "after"})
 
     wait_until_whole(node)
-    assert_gap(team, saved, restored)
+    assert_gap(team, saved, restored, restores=1)
     assert node.get(team.namespace, "squota", team.name)["spec"]["metrics"] == {"pods": "2"}
     until(lambda: "used: pods=2, limited: pods=2" in team.create_pod("third", pod_spec()).stderr)
     assert len(team.phases()) == 2
