@@ -246,13 +246,17 @@ def test_the_script_credits_every_team(server: ServerProcess, quota: Run, tmp_pa
         "KUBECONFIG": str(server.data_dir / "admin.kubeconfig"),
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
+    reason = "The GPU price was ten times too high"
 
     def run_script() -> subprocess.CompletedProcess[str]:
         command = ["bash", "-c", example(PAGE, "bill-credit")]
         return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=120, check=False)
 
-    first = run_script()
-    run_script()
+    quota("correct -n vision --date=2026-11-09 --metric=cost=-70 --quota=none --yes --reason " + shlex.quote(reason))
 
+    first = run_script()
+    second = run_script()
+
+    assert (second.returncode, second.stdout) == (0, ""), second.stderr
     assert first.stdout.count("Created") == 2, first.stderr
     assert total_cost(quota) == 720 * Decimal("8.34")
