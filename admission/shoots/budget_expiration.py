@@ -77,6 +77,9 @@ def with_expiration(annotations: Annotations, regular: str | None, deadlines: De
     return changed
 
 
-def expires_by_budget(annotations: Annotations) -> bool:
-    """Returns whether a shoot's expiration was set by a spent budget, rather than being its regular expiration."""
-    return regular_expiration(annotations) != annotations.get(EXPIRATION)
+def expiring_quota(annotations: Annotations) -> QuotaRef | None:
+    """Returns the quota whose spent budget has set a shoot's expiration, or None if that is its regular one."""
+    if regular_expiration(annotations) == annotations.get(EXPIRATION):
+        return None
+    deadlines = deadlines_of(annotations)
+    return min(deadlines, key=deadlines.__getitem__, default=None)
