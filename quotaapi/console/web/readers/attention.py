@@ -85,7 +85,7 @@ async def for_administrator(visit: Visit, overview: Overview, *, only_own: bool)
         *attention.limit_items(ledgers, pending),
         *attention.warning_items(overview.warnings),
         *attention.request_items(requests, now, visit.currency),
-        *attention.expiring_items(expiring.objects, now),
+        *attention.expiring_items(expiring.objects),
         *attention.missing_totals(await quota_reader.bindings(visit), quotas, may_bind=may_bind),
         *attention.unenforced_items(quotas),
         *attention.meter_items(meters, clusters),
@@ -127,7 +127,7 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
         *attention.limit_items(applied, {}, of_one=True),
         *attention.request_items(requests, now, visit.currency),
         *attention.denied_items(requests, now),
-        *attention.expiring_items(expiring.objects, now),
+        *attention.expiring_items(expiring.objects),
         *attention.unenforced_items(applied),
     )
     return _chosen(visit, items, expiring, missing_refusals)
@@ -136,7 +136,8 @@ async def for_user(visit: Visit, applied: Sequence[RawAppliedQuota]) -> Attentio
 async def _expiring(visit: Visit, scopes: Sequence[UsageQuery]) -> ChargedObjects:
     """Returns the objects in any of the scopes that end within a week. Pods never expire.
 
-    If one report covers them all, it only returns the first ones, and counts the others. Several reports can overlap.
+    With one scope, it reads the earliest objects, and counts the others. With several, it reads them all, because
+    scopes can overlap, so their counts can't be added up.
     """
     before = visit.clock() + attention.WEEK
     if len(scopes) == 1:
