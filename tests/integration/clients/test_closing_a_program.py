@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, SPENT_BUDGETS
+from apis.meta.encoding import codec
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from tests.helpers.clients.api import have
@@ -19,6 +20,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.helpers.server.process import ROOT, ServerProcess
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.installation import installed
 from tests.helpers.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.usefixtures("kubectl_minor")]
@@ -42,13 +44,13 @@ def server(clock: SetClock, tmp_path: Path) -> Iterator[ServerProcess]:
         yield process
 
 
-def close(server: ServerProcess, home: Path, last_day: str, scope: str = "-A") -> subprocess.CompletedProcess[str]:
+def close(kubeconfig: Path, home: Path, last_day: str, scope: str = "-A") -> subprocess.CompletedProcess[str]:
     command = example("docs/gardener/trials.md", "give-notice").replace(
         "2036-06-30 -n garden-green", f"{last_day} {scope}"
     )
     environment = os.environ | {
         "HOME": str(home),
-        "KUBECONFIG": str(server.data_dir / "admin.kubeconfig"),
+        "KUBECONFIG": str(kubeconfig),
         "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
     return subprocess.run(
@@ -99,13 +101,15 @@ def test_no_cluster_is_postponed_or_outlives_the_last_day(
     server: ServerProcess, clock: SetClock, tmp_path: Path
 ) -> None:
     start_program(server, clock)
-    for mistake, fact in ((("2020-06-10",), "has passed"), ((LAST[:10], "-n ''"), "empty")):
-        assert mentions(close(server, tmp_path, *mistake).stderr, fact)
+    mistakes = ((("2020-06-10",), "has passed"), (("10.06.2096",), "YYYY-MM-DD"), ((LAST[:10], "-n ''"), "empty"))
+    for mistake, fact in mistakes:
+        assert mentions(close(server.data_dir / "admin.kubeconfig", tmp_path, *mistake).stderr, fact)
     assert "deletionTimestamp" not in server.request("GET", "crosssecretbindings").text
 
     for last_day in (LAST[:10], "2096-06-15"):
-        done = close(server, tmp_path, last_day)
+        done = close(server.data_dir / "admin.kubeconfig", tmp_path, last_day)
         assert done.returncode == 0, done.stderr
+    assert mentions(done.stdout, "blue/late", LAST, "kubectl quota extend")
 
     expected = {
         "early": "2096-06-11T01:00:00+09:00",
@@ -121,3 +125,39 @@ def test_no_cluster_is_postponed_or_outlives_the_last_day(
     assert dates(server) == expected
     clock.set(day(6, 11))
     wait_until(lambda: dates(server) == {"private": None})
+
+
+def test_it_warns_of_a_binding_whose_members_can_still_postpone(server: ServerProcess, tmp_path: Path) -> None:
+    have(
+        server.request,
+        a_profile(),
+        a_binding(namespace="green", kind="SecretBinding", secret="trial-account"),
+        a_shoot(namespace="green", binding_kind="SecretBinding"),
+    )
+
+    done = close(server.data_dir / "admin.kubeconfig", tmp_path, LAST[:10])
+
+    assert mentions(done.stderr, "green/binding", "no quota", "postpone")
+    assert (done.returncode, dates(server)) == (0, {"shoot": LAST})
+
+
+def test_a_project_whose_binding_stays_keeps_its_dates(tmp_path: Path, clock: SetClock) -> None:
+    with installed(tmp_path, program=clock.program()) as site:
+        site.have(
+            a_profile(), a_quota(), a_binding(namespace="blue", secret="trial-account"), a_shoot(namespace="blue")
+        )
+        server = site.cluster.server
+        member = {"token": site.user("edit@blue")}
+        cluster = {"server": server.url, "certificate-authority": str(server.authorities.serving.path)}
+        config = {
+            "clusters": [{"name": "site", "cluster": cluster}],
+            "users": [{"name": "member", "user": member}],
+            "contexts": [{"name": "site", "context": {"cluster": "site", "user": "member"}}],
+            "current-context": "site",
+        }
+        (tmp_path / "member").write_bytes(codec.encode(config))
+
+        done = close(tmp_path / "member", tmp_path, LAST[:10], "-n blue")
+
+        assert mentions(done.stderr, "Forbidden", "incomplete")
+        assert LAST not in site.api("GET", "namespaces/blue/shoots/shoot").text
