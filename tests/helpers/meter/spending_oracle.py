@@ -174,8 +174,12 @@ class SpendingOracle:
         """Reports whether a Correction of one metric would reach an account that only had a part of the spending."""
         namespace, day, amounts = _terms(correction)
         ((metric, amount),) = amounts.items()
-        whole = self.net(Account(namespace), day).get(metric, Fraction())
-        parts = (self.net(Account(namespace, quota.name), day) for quota in self.bound_quotas(namespace, day))
+
+        def spent(account: Account) -> Amounts:
+            return self.days[account, day].spent if amount > 0 else self.net(account, day)
+
+        whole = spent(Account(namespace)).get(metric, Fraction())
+        parts = (spent(Account(namespace, quota.name)) for quota in self.bound_quotas(namespace, day))
         reached = (part.get(metric, Fraction()) for part in parts if amount > 0 or metric in part)
         return amount != -whole and any(whole - part >= Fraction(1, 100) for part in reached)
 
