@@ -87,3 +87,15 @@ def test_bind_proposes_no_account_for_a_share_that_is_used_with_both(site, proje
     field = page.control("Account")
     assert not field.get("value")
     assert not any("selected" in option.attrib for option in field.iter("option"))
+
+
+def test_a_shares_limit_is_not_drawn_over_usage_on_a_binding_without_quotas(site, project: str) -> None:
+    path = f"/namespaces/{project}?metric=cpu"
+    patch = {"quotas": [{"namespace": project, "name": "aws-share"}]}
+    site.api("PATCH", f"namespaces/{project}/crosssecretbindings/gcp", patch).raise_for_status()
+    site.have(a_shoot("x", 1, namespace=project, binding="aws"))
+    assert "Limit: 4" in Reader(site.url, ADMIN, path).text("history")
+
+    site.have(a_binding(name="own", namespace=project, secret="own"))
+
+    assert "Limit" not in Reader(site.url, ADMIN, path).text("history")

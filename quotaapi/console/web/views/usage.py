@@ -168,7 +168,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         urgent=urgent,
         evictions=await enforcement.evictions(visit, applied, namespace=False),
         observed=await _observed(visit, namespace, applied) if complete and not bindings else None,
-        history=await charts.of_namespace(visit, namespace, applied),
+        history=await charts.of_namespace(visit, namespace, applied, bindings),
         headroom_by_binding=[(headroom, grants_of(headroom, requests)) for headroom in headrooms],
         to_request=quota_to_request(headrooms),
         has_several_accounts=sum(bool(headroom.bindings) and not headroom.closed for headroom in headrooms) > 1,
