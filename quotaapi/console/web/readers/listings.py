@@ -30,8 +30,8 @@ async def users_of_bindings(visit: Visit, namespace: str, bindings: Iterable[Obj
     found = await charged(visit, UsageQuery(namespace=namespace))
     if found.cut:
         return None
-    refs = list(map(BindingRef.to, bindings))
-    types = [obj.type for obj in found.objects if any(map(obj.binding_ref.matches, refs))]
+    refs = set(map(BindingRef.to, bindings))
+    types = [obj.type for obj in found.objects if obj.binding_ref in refs]
     return types.count(CLUSTER), len(types) - types.count(CLUSTER)
 
 
