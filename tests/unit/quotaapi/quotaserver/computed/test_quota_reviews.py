@@ -261,6 +261,22 @@ async def test_an_alternative_is_usable_and_allowed_by_every_quota(reviews: Revi
     assert (await reviews.answer(large))["alternatives"] == [{"name": "worker", "machineTypes": ["small"]}]
 
 
+@pytest.mark.parametrize(("allowed", "used"), [(1, ["type-0"]), (299, ["type-0", "type-299"])])
+async def test_types_that_a_quota_forbids_are_not_priced(reviews: Reviews, allowed: int, used: list[str]) -> None:
+    """Each such refusal reads the whole profile for its advice, so trying them all would take quadratic time."""
+    quota = a_quota(name="types")
+    quota["spec"]["machineTypes"] = [f"type-{number}" for number in range(allowed)]
+    profile = many_types({f"type-{number}": 1000 for number in range(300)})
+    await reviews.have(profile, quota, a_binding(name="types", quotas=["types"]))
+    workers = [a_worker(name=name, machine=name, maximum=1) for name in used]
+
+    with patch("admission.shoots.kind.suggested_types", return_value=set()) as suggest:
+        status = await reviews.answer(a_shoot(name="new", profile="many", binding="types", workers=workers))
+
+    assert not status["allowed"]
+    assert suggest.call_count < 30
+
+
 async def test_a_policy_that_refuses_every_type_is_only_asked_about_a_few(reviews: Reviews) -> None:
     await reviews.have(many_types({f"type-{number}": 1 for number in range(300)}))
 
