@@ -95,6 +95,12 @@ def test_an_amount_can_be_copied_from_the_bill(site, reason) -> None:
     assert "1,250.50" in " ".join(page.texts("strong"))
 
 
+def test_a_credit_with_a_comma_is_compared_with_the_spending(site, reason) -> None:
+    page = reviewed(site, 1, reason, Amount="1,250.50")
+
+    assert "at most" in page.error_at("Amount")
+
+
 def test_a_size_is_entered_in_the_unit_of_the_bill(site, reason) -> None:
     page = reviewed(site, 2, reason, Amount="1.5", Unit="requests.memory", Type="charge")
 
