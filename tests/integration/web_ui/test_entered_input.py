@@ -73,7 +73,7 @@ def test_the_review_of_a_new_quota_shows_its_amounts_and_doubts_their_suffixes(s
 
 def test_the_reviews_of_a_request_and_of_its_approval_show_the_terms(site, team: str) -> None:
     page = Reader(site.url, site.user(f"edit@{team}"), f"/namespaces/{team}/ask")
-    page.fill({"GPUs": "4Ki", "pods": "1,200", "Reason": "Training", "Last day": "2090-01-31"})
+    page.fill({"GPUs": "4Ki", "pods": "1200", "Reason": "Training", "Last day": "2090-01-31"})
     page.press("Send the request")
     assert reviewed(page) == {GPU: "4Ki", "pods": "1200", "Last day": "2090-01-31", "Reason": "Training"}
     page.press("Send it anyway")
@@ -87,7 +87,8 @@ def test_the_reviews_of_a_request_and_of_its_approval_show_the_terms(site, team:
 
 
 @pytest.mark.parametrize(
-    ("typed", "stored"), [("1,250.50", "1250.50"), ("1,250", "1250"), ("1,5", ""), ("0,125", ""), ("1.250,50", "")]
+    ("typed", "stored"),
+    [("1,250.50", "1250.50"), ("1,250,000", "1250000"), ("1,250", ""), ("1,5", ""), ("0,125", ""), ("1.250,50", "")],
 )
 def test_a_comma_may_only_separate_thousands(site, team: str, typed: str, stored: str) -> None:
     page = Reader(site.url, ADMIN, f"/quotas/{team}/team/edit")
@@ -98,7 +99,7 @@ def test_a_comma_may_only_separate_thousands(site, team: str, typed: str, stored
     if stored:
         assert float(reviewed(page)["cost budget"].split()[-1]) == float(stored)
     else:
-        assert page.error_at("Budget in money")
+        assert "comma" in page.error_at("Budget in money")
 
 
 def test_the_review_of_a_child_says_that_it_selects_nothing(site, team: str) -> None:
