@@ -39,7 +39,7 @@ class CorrectedBudget:
     def __init__(
         self, balances: Balances, namespace: str, quota: QuotaView, wanted: BudgetEntry, days: tuple[date, date]
     ) -> None:
-        self._quota = quota
+        self.quota = quota
         self._ledger: SpendingLedger
         if quota.scope.has_total:
             self._ledger = balances.quota_ledger(quota.key)
@@ -50,7 +50,7 @@ class CorrectedBudget:
 
     def status(self) -> Iterator[Object]:
         """Yields this quota's items of `status.budgetChanges`."""
-        if (budget := granted_budget(self._quota.budget, self._ledger.grants)) is None:
+        if (budget := granted_budget(self.quota.budget, self._ledger.grants)) is None:
             return
         corrected = self._before.with_correction(self.entry.periods)
         for limit in budget.limits:
@@ -58,7 +58,7 @@ class CorrectedBudget:
                 before = to_nano_hours(self._before.spent(budget.period, limit.metric))
                 after = to_nano_hours(corrected.spent(budget.period, limit.metric))
                 yield {
-                    "quotaRef": {"namespace": self._quota.namespace, "name": self._quota.name},
+                    "quotaRef": {"namespace": self.quota.namespace, "name": self.quota.name},
                     "period": budget.period.value,
                     "hard": decimal_text(limit.nanos),
                     **change_status(limit.metric, before, after),

@@ -230,6 +230,18 @@ async def test_a_quota_with_bindings_is_credited_at_most_what_the_namespace_spen
     assert budgets(await create(world, "undo", {"undoes": "first"})) == {"trial": ("70", "75")}
 
 
+async def test_an_accounts_total_needs_no_budget_to_be_named(world: World) -> None:
+    await world.have(a_quota(name="total", metrics={"cpu": "1"}), a_quota(name="unused", metrics={"cpu": "1"}))
+    await world.create_namespace("shop", "1")
+    await world.have(a_binding(namespace="shop", quotas=["total"]), a_claim("bound", {"cost": "5"}, namespace="shop"))
+    world.wait(hours=1)
+
+    status = await create(world, "credit", terms("-2", quotas=refs("total", "unused")))
+
+    (warning,) = status["warnings"]
+    assert mentions(warning, "garden-trial/unused")
+
+
 @pytest.mark.parametrize("days", [0, 1])
 async def test_a_recreated_namespace_does_not_see_the_corrections_of_its_predecessor(world: World, days: int) -> None:
     async def seen(**scope: str) -> list[str]:
@@ -487,3 +499,19 @@ async def test_full_refunds_of_last_month_take_back_what_it_was_billed(world: Wo
     refunded = -sum(Decimal(row["roundedCost"]) for row in february["rows"] if "correction" in row)
     earlier = Decimal(february["total"]["roundedPeriodCost"]) - Decimal(february["total"]["roundedCost"])
     assert refunded == earlier == Decimal(january["total"]["roundedCost"]) == len(namespaces)
+
+
+@pytest.mark.parametrize("costs", [("1.008", "1.004"), ("1.004", "1.008")])
+async def test_each_of_several_refunds_takes_back_what_its_namespace_was_billed(
+    world: World, costs: tuple[str, str]
+) -> None:
+    for namespace, cost in zip("ab", costs, strict=True):
+        await spend(world, namespace, cost, "vision")
+    world.wait(days=4)
+    for namespace in "ab":
+        await world.correct(namespace, namespace, "2026-01", "-1.01")
+
+    billed = {row["name"]: Decimal(row["roundedCost"]) for row in (await world.bill(JANUARY))["rows"]}
+    february = (await world.bill(FEBRUARY))["rows"]
+
+    assert {row["name"]: -Decimal(row["roundedCost"]) for row in february if "correction" in row} == billed
