@@ -166,6 +166,7 @@ async def stream(exchange: Exchange, parts: AsyncIterator[Bytes], *, content_typ
             return raw(exchange, b"".join(first), content_type=content_type)
         first.append(part)
         size += len(part)
+    exchange.check_read()
     parts = streaming.chain(first, parts)
     if exchange.audit is not None and exchange.audit.keeps_response:
         parts = _recorded(exchange.audit, parts, yaml=content_type == YAML)
