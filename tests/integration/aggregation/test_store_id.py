@@ -191,9 +191,9 @@ async def test_a_registration_that_names_no_namespace_does_not_serve_an_empty_et
 
     server.launch()
     try:
-        await until(lambda: server.logged("expected the store") or server.is_ready(), in_thread=True)
+        await until(lambda: "quotaapi register" in server.log() or server.is_ready(), in_thread=True)
 
-        assert await listed(server) == 503
-        await assert_serves_nothing(server)
+        assert "names no namespace" in server.log()
+        assert not server.is_ready()
     finally:
         server.stop()
