@@ -92,7 +92,14 @@ async def test_an_empty_etcd_is_refused_until_the_data_is_imported(
 
     assert await asyncio.to_thread(main, ["import", *flags]) == 0
     await server.wait_readiness(200)
-    assert await listed(server) == before
+
+    # The import ends with a compaction. A server that has already loaded the data then reloads it, and stays ready.
+    async def serves_the_data() -> bool:
+        found = await listed(server)
+        assert found in (503, before)
+        return found == before
+
+    await until(serves_the_data)
 
 
 async def test_a_backup_that_is_restored_into_another_etcd_is_served(
