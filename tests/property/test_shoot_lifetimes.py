@@ -16,6 +16,7 @@ from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
 from tests.helpers.in_process.trial import GRACE_DAYS, Trial, a_trial
+from tests.helpers.status_errors import raises_status
 
 Step = tuple[Any, ...]
 
@@ -90,9 +91,7 @@ async def take(step: Step, name: str, trial: Trial, model: Model) -> None:
             name, shoot = list(model.shoots.items())[index % len(model.shoots)]
             # test_lifetime_shortening.py covers the dates that are set while a shortening is pending.
             if not shoot.shortened:
-                date = age and shoot.created + age
-                model.set_date(shoot, date or inf)
-                await trial.set_date(date, name)
+                await set_date(age and shoot.created + age, name, trial, model)
         case "lifetime", quota, days:
             model.change(model.lifetimes | {quota: days or inf}, model.bound)
             await trial.set_lifetime(days, quota)
@@ -106,6 +105,17 @@ async def take(step: Step, name: str, trial: Trial, model: Model) -> None:
             await trial.revoke(model.grants.popitem()[0])
         case _:
             await let_happen(step, trial, model)
+
+
+async def set_date(date: int | None, name: str, trial: Trial, model: Model) -> None:
+    """Sets or removes a Shoot's date. Only an overdue Shoot can get one that has passed."""
+    shoot = model.shoots[name]
+    if date and date <= model.today < shoot.date:
+        with raises_status(403, "future"):
+            await trial.set_date(date, name)
+    else:
+        model.set_date(shoot, date or inf)
+        await trial.set_date(date, name)
 
 
 async def let_happen(step: Step, trial: Trial, model: Model) -> None:
@@ -161,5 +171,6 @@ STEPS = st.one_of(
 @example([("create", 28), ("lifetime", "each", 7), ("lifetime", "each", None)])
 @example([("date", 0, 7), ("date", 0, None), ("grant", 7), ("create", 28), ("date", 1, None), ("lifetime", "each", 42)])
 @example([("outage", 15), ("grant", 7), ("outage", 8), ("outage", 1)])
+@example([("wait", 7), ("date", 0, 7), ("outage", 8), ("date", 0, 7)])
 def test_no_shoot_is_deleted_early_or_kept_too_long(steps: Sequence[Step]) -> None:
     asyncio.run(play(steps))

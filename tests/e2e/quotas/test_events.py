@@ -23,6 +23,16 @@ def expiring(name: str, namespace: str, hours: float) -> Object:
     return shoot
 
 
+def expire_soon(cluster: RealCluster, namespace: str, name: str) -> None:
+    """Gives a Shoot a date in the near future. If that passes before it is stored, a later one is tried."""
+    for seconds in (1, 2, 4, 8, 16, 32, 64):
+        due = f"{EXPIRATION}={(datetime.now(UTC) + timedelta(seconds=seconds)).isoformat()}"
+        done = cluster.kubectl("annotate", "--overwrite", f"shoots.{GROUP}", name, "-n", namespace, due, check=False)
+        if b"must be in the future" not in done.stderr:
+            break
+    assert done.returncode == 0, done.stderr
+
+
 def events(cluster: RealCluster, namespace: str) -> Counter[tuple[str, str]]:
     """How often there is an event, by object and reason."""
     items = cluster.get("events", "-n", namespace)["items"]
@@ -48,8 +58,7 @@ def test_each_event_is_created_once_across_a_change_of_leader(environment: Envir
         a_shoot(name="expired", namespace=namespace),
         a_shoot(name="largest", namespace=namespace, workers=[a_worker(maximum=5)]),
     )
-    due = f"{EXPIRATION}={datetime.now(UTC).isoformat()}"
-    cluster.kubectl("annotate", "--overwrite", f"shoots.{GROUP}", "expired", "-n", namespace, due)
+    expire_soon(cluster, namespace, "expired")
     # A replica that starts after the date would keep the Shoot for an hour.
     cluster.wait(lambda: {("quota", "NearLimit"), ("expired", "Expired")} <= events(cluster, namespace).keys())
     with environment.replica:

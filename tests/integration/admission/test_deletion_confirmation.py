@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Iterator
-from datetime import UTC, datetime
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
@@ -11,18 +11,23 @@ import pytest_asyncio
 from apis.garden.v1beta1.gardener.shoot import CONFIRMATION, EXPIRATION
 from apis.meta.encoding.codec import decode_json
 from tests.helpers.clients.api import Api, Object
+from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.helpers.server.process import GROUP_PATH, ServerProcess
+from tests.helpers.server.set_clock import SetClock
 
 SHOOTS = "namespaces/garden-dev/shoots"
 REFUSAL = 'must have a "confirmation.garden.sapcloud.io/deletion" annotation to delete (value "true")'
 
 
 @pytest.fixture
-def server(tmp_path: Path, own_etcd_url: str) -> Iterator[ServerProcess]:
-    with ServerProcess(
-        tmp_path / "data", etcd_servers=own_etcd_url, arguments=("--require-deletion-confirmation",)
-    ) as process:
+def clock(tmp_path: Path) -> SetClock:
+    return SetClock(tmp_path / "clock", NOW)
+
+
+@pytest.fixture
+def server(clock: SetClock, tmp_path: Path, own_etcd_url: str) -> Iterator[ServerProcess]:
+    with clock.server(tmp_path / "data", own_etcd_url, arguments=("--require-deletion-confirmation",)) as process:
         yield process
 
 
@@ -73,15 +78,19 @@ async def test_a_quota_needs_a_confirmation_unless_it_has_a_selector(api: Api) -
     assert (await api.delete("Quota", "garden-trial", "selecting")).status == 200
 
 
-async def test_the_end_of_a_life_and_a_missing_owner_need_no_confirmation(api: Api, server: ServerProcess) -> None:
+async def test_the_end_of_a_life_and_a_missing_owner_need_no_confirmation(
+    api: Api, server: ServerProcess, clock: SetClock
+) -> None:
     owned = a_shoot(name="owned")
     uid = "00000000-0000-0000-0000-000000000000"
     owner = {"apiVersion": owned["apiVersion"], "kind": "Quota", "name": "none", "uid": uid}
     owned["metadata"]["ownerReferences"] = [owner]
     listed = await api.request("GET", "shoots")
     await api.have(a_shoot(name="old"), owned, a_shoot(name="kept"))
-    due = {"metadata": {"annotations": {EXPIRATION: datetime.now(UTC).isoformat()}}}
+    soon = NOW + timedelta(seconds=1)
+    due = {"metadata": {"annotations": {EXPIRATION: soon.isoformat()}}}
     assert (await api.patch("Shoot", "garden-dev", "old", due)).status == 200
+    clock.set(soon)
 
     gone: set[str] = set()
     params = {"watch": "1", "resourceVersion": listed.body["metadata"]["resourceVersion"]}

@@ -21,6 +21,7 @@ from tests.helpers.objects.admission_configurations import a_policy, a_policy_bi
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.helpers.server.admission_folder import AdmissionFolder
 from tests.helpers.server.process import GROUP_PATH, ServerProcess
+from tests.helpers.server.set_clock import SetClock
 from tests.helpers.waiting import until
 
 FINALIZER = "example.org/teardown"
@@ -60,9 +61,10 @@ async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge
     deletes = [a_rule(operations=["DELETE"])]
     keeps = a_policy(expression="false", matchConstraints={"resourceRules": deletes})
     folder.write(keeps, a_policy_binding())  # for the first leader only
+    clock = SetClock(tmp_path / "clock", datetime.now(UTC))
     with (
-        ServerProcess(tmp_path / "one", etcd_servers=own_etcd_url, arguments=folder.arguments) as one,
-        ServerProcess(tmp_path / "two", etcd_servers=own_etcd_url) as two,
+        clock.server(tmp_path / "one", own_etcd_url, arguments=folder.arguments) as one,
+        clock.server(tmp_path / "two", own_etcd_url) as two,
     ):
         async with one.client() as first, two.client() as second:
             api = Api(second)
@@ -75,9 +77,11 @@ async def test_expired_shoots_are_deleted_by_whoever_leads_next_and_their_charge
                 born(0.5, name="held", finalizers=(FINALIZER,)),
                 born(0.5, name="old"),
             )
-            due = {"metadata": {"annotations": {EXPIRATION: datetime.now(UTC).isoformat()}}}
+            soon = clock.now + timedelta(seconds=1)
+            due = {"metadata": {"annotations": {EXPIRATION: soon.isoformat()}}}
             for name in ("held", "old"):
                 assert (await api.patch("Shoot", "garden-dev", name, due)).status == 200
+            clock.set(soon)
             assert await api.used("garden-trial", "quota") == {"cpu": "6"}
             listed = await api.request("GET", "shoots")
             await asyncio.to_thread(one.stop)

@@ -28,6 +28,7 @@ from tests.helpers.server.set_clock import SetClock
 from tests.helpers.waiting import until
 
 BACK = NOW + timedelta(days=20)
+SECOND = timedelta(seconds=1)
 MINUTE = timedelta(minutes=1)
 PROJECTS = ("saved", "forgotten")
 
@@ -75,23 +76,29 @@ async def until_guard_has_ended(api: Api) -> None:
     await until(may_reserve)
 
 
-async def survivors(api: Api) -> set[str]:
+async def have_due_shoot(api: Api, clock: SetClock, name: str) -> None:
+    """Creates a Shoot in the project `saved`, and moves the clock by a second to its date."""
+    shoot = a_shoot(name, namespace="saved")
+    shoot["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(clock.now + SECOND)}
+    await api.have(shoot)
+    clock.set(clock.now + SECOND)
+
+
+async def survivors(api: Api, clock: SetClock) -> set[str]:
     """Returns the remaining Shoots, once the leader has deleted one that became due just now."""
-    late = (await api.create(a_shoot("late", namespace="saved"))).body["metadata"]
-    due = {"metadata": {"annotations": {EXPIRATION: late["creationTimestamp"]}}}
-    assert (await api.patch("Shoot", "saved", "late", due)).status == 200
+    await have_due_shoot(api, clock, "late")
     await until_gone(api, "saved", "late")
     return {shoot["metadata"]["name"] for shoot in await api.items("Shoot")}
 
 
 async def assert_time_to_save(api: Api, clock: SetClock, *, minutes: int) -> None:
     clock.set(BACK + (minutes - 1) * MINUTE)
-    assert await survivors(api) == {*PROJECTS}
+    assert await survivors(api, clock) == {*PROJECTS}
     await grant(api, "saved")
 
     clock.set(BACK + minutes * MINUTE)
     await until_gone(api, "forgotten", "forgotten")
-    assert await survivors(api) == {"saved"}
+    assert await survivors(api, clock) == {"saved"}
 
 
 async def test_a_snapshot_is_restored_behind_a_running_server(tmp_path: Path, own_etcd: EtcdProcess) -> None:
@@ -125,7 +132,7 @@ async def test_the_server_is_stopped_over_the_date(tmp_path: Path, own_etcd_url:
 
     with server:
         async with server.client() as session:
-            assert await survivors(Api(session)) == {*PROJECTS}
+            assert await survivors(Api(session), clock) == {*PROJECTS}
             await assert_time_to_save(Api(session), clock, minutes=minutes)
 
 
@@ -142,7 +149,7 @@ async def test_an_export_is_imported_after_the_date(tmp_path: Path, own_etcd: Et
 
     with clock.server(tmp_path / "data", own_etcd.endpoint, arguments=("--etcd-prefix", "/new")) as server:
         async with server.client() as session:
-            assert await survivors(Api(session)) == {*PROJECTS}
+            assert await survivors(Api(session), clock) == {*PROJECTS}
             await assert_time_to_save(Api(session), clock, minutes=60)
 
 
@@ -172,8 +179,8 @@ async def test_the_clock_of_a_running_server_jumps_over_the_date(tmp_path: Path,
             clock.set(BACK)
 
             await until(lambda: all(f"shoots/{project}/{project}" in server.log() for project in PROJECTS))
-            assert await survivors(api) == {*PROJECTS}
+            assert await survivors(api, clock) == {*PROJECTS}
             await grant(api, "saved")
             clock.set(BACK + MINUTE / 2)
             await until_gone(api, "forgotten", "forgotten")
-            assert await survivors(api) == {"saved"}
+            assert await survivors(api, clock) == {"saved"}

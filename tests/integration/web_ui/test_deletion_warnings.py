@@ -243,7 +243,10 @@ def test_copying_a_shoot_to_an_account_without_quotas(site, project: str) -> Non
 def test_setting_a_date_that_has_passed(site, project: str) -> None:
     patch = {"metadata": {"annotations": {EXPIRATION: "2020-01-01T00:00:00Z"}}}
 
-    assert mentions(warnings(site, "PATCH", f"{project}/shoots/shoot", patch), EXPIRATION, "deleted")
+    refused = site.api("PATCH", f"namespaces/{project}/shoots/shoot", patch)
+
+    assert refused.status_code == 403
+    assert mentions(refused.json()["message"], EXPIRATION, "deleted")
 
 
 def test_extend_says_that_a_grant_moves_the_date(site, project: str, capsys) -> None:
