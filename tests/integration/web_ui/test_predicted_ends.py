@@ -24,7 +24,7 @@ from tests.helpers.waiting import wait_until
 pytestmark = pytest.mark.integration
 
 NOW = datetime(2026, 3, 3, tzinfo=UTC)
-REASON = ("garden-trial/tight", "at the current rate")
+REASON = ("garden-trial/tight", "is running out")
 
 
 def start_project(site: Installation, name: str, *, left: int, days: int | None, when_spent: str = "Expire") -> None:
@@ -78,7 +78,7 @@ def test_scripts_get_the_earlier_time_and_its_reason(site: Installation, capsys)
 
 
 def test_extend_warns_whether_it_succeeds_or_not(site: Installation, capsys) -> None:
-    assert mentions(run(site, capsys, "endless", "extend", "shoot", code=1), "2026-03-05", "at the current rate")
+    assert mentions(run(site, capsys, "endless", "extend", "shoot", code=1), "2026-03-05", "is running out")
 
     assert site.plugin(ADMIN, "extend", "tight/shoot", "--days", "1", now=NOW) == 0
 
@@ -88,9 +88,7 @@ def test_extend_warns_whether_it_succeeds_or_not(site: Installation, capsys) -> 
 def test_the_web_ui_shows_the_prediction_and_still_offers_to_extend(site: Installation) -> None:
     member = site.user("edit@tight")
     for user, path in ((ADMIN, "/"), (member, "/namespaces/tight")):
-        assert mentions(
-            Reader(site.url, user, path).text(), "budget of garden-trial/tight runs out at the current rate"
-        )
+        assert mentions(Reader(site.url, user, path).text(), "budget of garden-trial/tight is running out")
     page = Reader(site.url, member, "/clusters/tight/shoot")
     page.shows(WARNING, "in 2 days", *REASON)
 

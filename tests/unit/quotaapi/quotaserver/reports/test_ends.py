@@ -6,9 +6,13 @@ from decimal import Decimal
 
 import pytest
 
+from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, EXPIRATION
+from apis.meta.encoding.codec import Decoded
 from apis.meta.errors import StatusError
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
+from quotaapi.apiserver.registry.request_options import WriteOptions
+from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
 from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_request, a_shoot
 
@@ -41,9 +45,27 @@ async def end(trial: Trial, name: str = "shoot") -> tuple[float, str] | None:
     return found and ((parse_rfc3339(found["time"]) - trial.world.now) / timedelta(hours=1), found["reason"])
 
 
-async def forecast(trial: Trial) -> Decimal:
-    bill = await trial.report(trial.world.bill(f"from={trial.world.now:%Y-%m}-01", within=PROJECT))
+async def forecast(trial: Trial, within: str = PROJECT) -> Decimal:
+    bill = await trial.report(trial.world.bill(f"from={trial.world.now:%Y-%m}-01", within=within))
     return Decimal(bill["forecast"]["cost"])
+
+
+def a_cluster(name: str, machines: int = 1, *, hours: int = 0, **place: str) -> Object:
+    """Returns a Shoot. With `hours`, it expires that long after `MARCH`."""
+    shoot = a_shoot(name, machines, **place)
+    if hours:
+        date = format_rfc3339(MARCH + timedelta(hours=hours))
+        shoot["metadata"]["annotations"] = {EXPIRATION: date, CHOSEN_EXPIRATION: date}
+    return shoot
+
+
+async def share_the_account(trial: Trial, total: Object, *own_quotas: str) -> None:
+    """Gives the total a budget, and binds it in the project and in the namespace `other`."""
+    await trial.edit_quota("each", clusterLifetimeDays=None)
+    await trial.edit_quota("total", budget=total)
+    await trial.bind("total", *own_quotas)
+    await trial.world.create_namespace("other", "")
+    await trial.world.have(a_binding(namespace="other", quotas=["total"]))
 
 
 async def test_a_prediction_does_not_replace_the_stored_date(trial: Trial) -> None:
@@ -134,6 +156,77 @@ async def test_an_accounts_budget_only_ends_its_own_clusters(trial: Trial) -> No
 
     assert await end(trial, "other") == (48, "BudgetRunningOut")
     assert await end(trial) == (28 * 24, "Expiration")
+
+
+async def test_a_share_lasts_longer_once_some_clusters_have_ended(trial: Trial) -> None:
+    await trial.edit_quota("each", clusterLifetimeDays=None, budget=budget(800))
+    await trial.world.have(a_cluster("one", hours=24), a_cluster("two", hours=24), a_cluster("three"))
+
+    assert await forecast(trial) == 744
+    assert await end(trial, "three") is None
+
+
+async def test_a_total_lasts_longer_once_another_projects_cluster_has_ended(trial: Trial) -> None:
+    await share_the_account(trial, budget(900))
+    await trial.world.have(a_cluster("brief", 2, hours=48, namespace="other"), a_cluster("shoot"))
+
+    assert await forecast(trial, within="") == 792
+    assert await forecast(trial) == 696
+
+
+async def test_a_total_lasts_longer_once_a_share_has_deleted_a_projects_clusters(trial: Trial) -> None:
+    await share_the_account(trial, budget(300), "each")
+    await trial.edit_quota("each", budget=budget(48))
+    await trial.world.have(a_cluster("shoot", 2), a_cluster("lasting", namespace="other"))
+
+    assert await end(trial) == (48, "BudgetRunningOut")
+    assert await end(trial, "lasting") == (300 - 2 * 48 + 24, "BudgetRunningOut")
+
+
+async def test_a_budget_for_two_accounts_lasts_longer_once_one_total_has_deleted_its_clusters(trial: Trial) -> None:
+    both = a_quota(name="both", scope="project", selects={"team": "dev"})
+    both["spec"]["budget"] = budget(200)
+    await trial.edit_quota("total", budget=budget(24))
+    await trial.world.have(both, a_binding(name="other", quotas=["total"], secret="other"))
+    await trial.wait(0)
+    await trial.world.have(a_cluster("shoot"), a_cluster("other", binding="other"))
+
+    assert await end(trial, "other") == (48, "BudgetRunningOut")
+    assert await end(trial) == (200 - 48 + 24, "BudgetRunningOut")
+
+
+@pytest.mark.parametrize("metric", ["cost", "loadbalancer"])
+async def test_a_total_lasts_longer_once_the_objects_in_a_shoot_have_ended_with_it(trial: Trial, metric: str) -> None:
+    await share_the_account(trial, budget(300, metric=metric))
+    await trial.world.have(a_cluster("metered", hours=24), a_cluster("lasting", namespace="other"))
+    inside = a_claim("inside", {metric: "3"}, objectRef={"resource": "services", "name": "web", "cluster": "metered"})
+    inside["spec"]["shootRef"] = {"name": "metered", "uid": (await objects(trial))["metered"]["metadata"]["uid"]}
+    claims = trial.world.registry.served["quotaclaims"]
+    created = await claims.create(USER, PROJECT, Decoded(inside), WriteOptions())
+    inside["metadata"]["resourceVersion"] = str(created.resource_version)
+    inside["status"] = {"running": {metric: "3"}}
+    await claims.update(USER, PROJECT, "inside", Decoded(inside), WriteOptions(), subresource="status")
+
+    assert await end(trial, "lasting") == (300 - 4 * 24 + 24, "BudgetRunningOut")
+
+
+async def test_a_budget_that_february_cannot_spend_runs_out_in_march(trial: Trial) -> None:
+    trial.world.now = datetime(2027, 1, 31, tzinfo=UTC)
+    await trial.edit_quota("each", clusterLifetimeDays=None, budget=budget(700))
+    await trial.create()
+
+    assert await end(trial) == (29 * 24 + 700 + 24, "BudgetRunningOut")
+
+
+async def test_a_deadline_that_was_postponed_past_the_renewal_ends_nothing(trial: Trial) -> None:
+    await trial.edit_quota("each", budget=budget(24, "Week"))
+    await trial.create()
+    await trial.wait(1)
+    await trial.dates()
+    await trial.set_date(39)
+
+    assert await trial.dates() == {"shoot": 39}  # At noon on Monday, twelve hours after the renewal.
+    assert await end(trial) == (5 * 24 + 24 + 24, "BudgetRunningOut")
 
 
 async def test_a_quotas_report_does_not_name_another_quota(trial: Trial) -> None:

@@ -1,0 +1,191 @@
+"""Reads the Shoots and budgets that `prediction.py` needs from the watch cache."""
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from admission.quota.model.charge_targets import usage_key
+from admission.quota.model.spending import millis_of, spending_of
+from admission.quota.model.usage import Usage, add, decode, rate_of
+from admission.shoots.budget_expiration import Deadlines, annotations_of, deadlines_of, renews_before
+from admission.shoots.kind import SHOOT_KIND
+from admission.shoots.lifetimes import regular_expiration_of
+from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix, split_object_key
+from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.gardener.shoot import SHOOT
+from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, Owner
+from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
+from apis.garden.v1beta1.quotas.budget import WhenSpent
+from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
+from apis.garden.v1beta1.reports.usagereport import EndReason
+from apis.meta.storage.record import Record
+from apis.meta.types.quantity import nano_hours_of
+from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.units import ZERO, to_nano_millis
+from apis.meta.unstructured import is_terminating, text_at
+from apis.meta.values import Object
+from quotaapi.apiserver.offload import in_parts
+from quotaapi.apiserver.pacing import pause
+from quotaapi.quotaserver.reports.prediction import End, RunningBudget, RunningShoot
+from quotaapi.quotaserver.reports.sources import ReportSources
+
+_STORED_DATES_BYTES: Final = 800
+
+
+class StoredDates(NamedTuple):
+    """What an object itself says about its end. `regular` ignores budgets. The last three fields are for a Shoot."""
+
+    regular: datetime | None
+    is_terminating: bool
+    deadlines: Deadlines
+    binding_key: str = ""
+    uid: str = ""
+
+
+class PredictionReader:
+    """Reads for one report or one survey. It looks at each binding only once."""
+
+    def __init__(self, sources: ReportSources, now: datetime) -> None:
+        self._sources = sources
+        self._now = now
+        self._expiring: dict[str, Sequence[Record]] = {}
+        self._wanted: dict[str, frozenset[str]] = {}
+
+    def stored(self, record: Record) -> StoredDates:
+        """Reads a Shoot or a claim, and remembers the result, because each page of a report looks at every object."""
+        # Revisions recur after a restore, so the body counts too. Python computes its hash only once.
+        version = (record.mod_revision, hash(record.body))
+        known: tuple[object, StoredDates] | None = self._sources.stored_ends.get(None, record.key)
+        if known is None or known[0] != version:
+            known = (version, _stored_dates(record.object()))
+            self._sources.stored_ends.put(None, record.key, known, _STORED_DATES_BYTES)
+        return known[1]
+
+    def stored_end(self, stored: StoredDates) -> End | None:
+        """Returns an object's earliest date. A deadline doesn't count if its budget renews first, which lifts it."""
+        end = End(stored.regular, EndReason.EXPIRATION) if stored.regular else None
+        for quota, time in stored.deadlines.items():
+            if (end is None or time < end.time) and not self._renews_before(quota, time):
+                end = End(time, EndReason.BUDGET_SPENT, quota)
+        return end
+
+    def expiring_quotas(self, binding_key: str) -> Sequence[Record]:
+        """Returns the quotas whose budgets can delete a binding's Shoots."""
+        if binding_key not in self._expiring:
+            budgets = ((record, self._sources.views.quota(record).budget) for record in self._quotas(binding_key))
+            self._expiring[binding_key] = [
+                record for record, budget in budgets if budget and budget.when_spent is WhenSpent.EXPIRE
+            ]
+        return self._expiring[binding_key]
+
+    def expiring_quotas_of(self, shoots: Iterable[RunningShoot]) -> Collection[Record]:
+        """Returns each quota whose budget can delete one of the Shoots."""
+        bindings = dict.fromkeys(shoot.binding_key for shoot in shoots)
+        return {quota.key: quota for binding in bindings for quota in self.expiring_quotas(binding)}.values()
+
+    def with_budgets(
+        self, shoots: Iterable[RunningShoot], by_quota: Mapping[str, Sequence[RunningBudget]]
+    ) -> Iterator[tuple[RunningShoot, Sequence[RunningBudget]]]:
+        """Yields each Shoot with its own budgets among those in `by_quota`, which has them by their quota's key."""
+        for shoot in shoots:
+            quotas = self.expiring_quotas(shoot.binding_key)
+            yield shoot, [budget for quota in quotas for budget in by_quota.get(quota.key, ())]
+
+    async def shoots(self, namespace: str) -> list[RunningShoot]:
+        """Returns a namespace's Shoots with their stored ends. Raises Unavailable."""
+        shoots = []
+        for record in self._sources.cached(resource_prefix(SHOOT.plural, namespace)):
+            stored = self.stored(record)
+            shoot = RunningShoot(
+                key=record.key,
+                binding_key=stored.binding_key,
+                end=self.stored_end(stored),
+                is_terminating=stored.is_terminating,
+                rate=await self._rate(record, stored),
+                charged=record.header.charge or (),
+                stored_deadlines=stored.deadlines,
+            )
+            shoots.append(shoot)
+            await pause()
+        return shoots
+
+    def budgets(self, quota: Record, namespace: str) -> list[RunningBudget]:
+        """Returns each metric of the budget that a namespace's Shoots spend under a quota."""
+        view = self._sources.views.quota(quota)
+        ledger = quota if view.scope.has_total else self._sources.reader.by_key(usage_key(namespace, *view.ref))
+        if view.budget is None or ledger is None or (spending := spending_of(ledger.header)) is None:
+            return []
+        current = spending.advanced(millis_of(self._now)).for_quota(view.uid)
+        grants = [
+            (grant["budget"], self._grant_end(name))
+            for name, grant in (ledger.header.grants or {}).items()
+            if "budget" in grant
+        ]
+        return [
+            RunningBudget(
+                quota=view.ref,
+                metric=limit.metric,
+                period=view.budget.period,
+                amount=to_nano_millis(limit.nanos),
+                grants=[(to_nano_millis(nano_hours_of(more.get(limit.metric, "0"))), ends) for more, ends in grants],
+                at=current.at,
+                spent=current.spent(view.budget.period, limit.metric),
+                rate=current.rate.get(limit.metric, ZERO),
+            )
+            for limit in view.budget.limits
+        ]
+
+    async def _rate(self, shoot: Record, stored: StoredDates) -> Usage:
+        """Returns what a Shoot and the claims inside it spend per hour, of `cost` and of its budgets' metrics."""
+        entries = self._entries(stored.binding_key)
+        total = _decoded(shoot, entries)
+        inside = self._sources.reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, str(Owner(shoot.key, stored.uid)))
+        if inside:
+            async for claims in in_parts(inside):
+                for claim in claims:
+                    add(total, _decoded(claim, entries))
+        return rate_of(total)
+
+    def _entries(self, binding_key: str) -> frozenset[str]:
+        """Returns the entries of a charge that matter under a binding. Decoding the others would take longer."""
+        if binding_key not in self._wanted:
+            budgets = (self._sources.views.quota(quota).budget for quota in self.expiring_quotas(binding_key))
+            metrics = {COST, *(limit.metric for budget in budgets if budget for limit in budget.limits)}
+            self._wanted[binding_key] = frozenset(sign + metric for metric in metrics for sign in ("", "+", "-"))
+        return self._wanted[binding_key]
+
+    def _quotas(self, binding_key: str) -> Iterator[Record]:
+        read = self._sources.reader.by_key
+        views = self._sources.views
+        if binding := read(binding_key):
+            listed = filter(None, map(read, views.binding(binding).quota_keys))
+            yield from (record for record in listed if not views.quota(record).selects)
+        if ledger := read(namespace_ledger_key(split_object_key(binding_key)[1])):
+            for selecting in views.selection(ledger).quotas:
+                if (record := read(selecting.key)) and views.quota(record).uid == selecting.uid:
+                    yield record
+
+    def _renews_before(self, quota: QuotaRef, deadline: datetime) -> bool:
+        record = self._sources.reader.by_key(quota.key)
+        budget = self._sources.views.quota(record).budget if record else None
+        return budget is not None and renews_before(budget.period, self._now, deadline)
+
+    def _grant_end(self, name: str) -> int | None:
+        request = self._sources.reader.by_key(object_key(QUOTA_REQUEST.plural, *name.split("/")))
+        text = text_at(request.object(), "status", "granted", "expirationTime") if request else ""
+        return millis_of(parse_rfc3339(text)) if text else None
+
+
+def _decoded(record: Record, entries: frozenset[str]) -> Usage:
+    charge = record.header.charge or {}
+    return decode({name: charge[name] for name in entries & charge.keys()})
+
+
+def _stored_dates(obj: Object) -> StoredDates:
+    if obj["kind"] != SHOOT.kind:
+        text = text_at(obj, "spec", "expirationTime")
+        return StoredDates(parse_rfc3339(text) if text else None, is_terminating(obj), {})
+    (binding_key,) = SHOOT_KIND.bindings(obj)
+    deadlines = deadlines_of(annotations_of(obj))
+    return StoredDates(regular_expiration_of(obj), is_terminating(obj), deadlines, binding_key, obj["metadata"]["uid"])
