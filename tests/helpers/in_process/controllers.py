@@ -3,7 +3,7 @@
 from collections.abc import Callable, Coroutine, Mapping
 from datetime import datetime, timedelta
 from typing import Any
-from unittest.mock import NonCallableMock
+from unittest.mock import AsyncMock, NonCallableMock
 
 from admission.quota.model.view_cache import ViewCache
 from quotaapi.apiserver.registry.rest import Rest
@@ -45,7 +45,7 @@ def context_of(
 
 def steady_expiration(context: ControllerContext, recorder: EventRecorder | None) -> Controller:
     """Returns the controller that deletes expired Shoots, on a server that has never been away."""
-    return shoot_expiration(context, recorder, lambda: timedelta.max, timedelta(days=1))
+    return shoot_expiration(context, recorder, lambda: timedelta.max, timedelta(days=1), AsyncMock(return_value=[]))
 
 
 async def reconcile_all(

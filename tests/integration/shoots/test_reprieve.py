@@ -1,7 +1,7 @@
-"""After an outage, a restore or an import, there is an hour to save the Shoots that became due."""
+"""There is an hour to save the Shoots that became due in an outage, and a grace period after a restore or an import."""
 
 import asyncio
-from datetime import timedelta
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -23,6 +23,7 @@ from tests.helpers.objects.builders import (
     a_request,
     a_shoot,
 )
+from tests.helpers.server.process import ServerProcess
 from tests.helpers.server.python_process import python
 from tests.helpers.server.set_clock import SetClock
 from tests.helpers.waiting import until
@@ -30,6 +31,7 @@ from tests.helpers.waiting import until
 BACK = NOW + timedelta(days=20)
 SECOND = timedelta(seconds=1)
 MINUTE = timedelta(minutes=1)
+DAY = timedelta(days=1)
 PROJECTS = ("saved", "forgotten")
 
 
@@ -65,7 +67,7 @@ async def until_gone(api: Api, project: str, name: str) -> None:
 
 
 async def until_guard_has_ended(api: Api) -> None:
-    """Waits until a meter could reserve quota again. The hour starts then, and the test's clock has stood still."""
+    """Waits until a meter could reserve quota again. Until then, the server counts as away."""
     await api.have(a_meter(), a_metered_cluster(), a_binding(quotas=["quota"]))
 
     async def may_reserve() -> bool:
@@ -101,6 +103,31 @@ async def assert_time_to_save(api: Api, clock: SetClock, *, minutes: int) -> Non
     assert await survivors(api, clock) == {"saved"}
 
 
+async def until_kept(api: Api, server: ServerProcess, project: str, name: str, end: datetime) -> None:
+    """Waits until the leader has found a Shoot due, and has logged that it keeps it until `end`."""
+
+    async def is_logged() -> bool:
+        assert (await api.get("Shoot", project, name)).status != 404, "deleted early"
+        lines = (line for line in server.log().splitlines() if f"shoots/{project}/{name} " in line)
+        return any("restored" in line and f"is kept until {end}" in line for line in lines)
+
+    await until(is_logged)
+
+
+async def assert_grace_period_to_save(api: Api, server: ServerProcess, clock: SetClock) -> None:
+    """Checks that no Shoot is deleted for a day after BACK, not even one that only becomes due at its end."""
+    clock.set(BACK + DAY - MINUTE)
+    await have_due_shoot(api, clock, "late")
+    await until_kept(api, server, "saved", "late", BACK + DAY)
+    await until_kept(api, server, "forgotten", "forgotten", BACK + DAY)
+    await grant(api, "saved")
+
+    clock.set(BACK + DAY)
+    await until_gone(api, "forgotten", "forgotten")
+    await until_gone(api, "saved", "late")
+    assert await survivors(api, clock) == {"saved"}
+
+
 async def test_a_snapshot_is_restored_behind_a_running_server(tmp_path: Path, own_etcd: EtcdProcess) -> None:
     clock = SetClock(tmp_path / "clock", NOW)
     with clock.server(tmp_path / "data", own_etcd.endpoint) as server:
@@ -118,7 +145,8 @@ async def test_a_snapshot_is_restored_behind_a_running_server(tmp_path: Path, ow
             await until(server.is_ready, in_thread=True)
             await until_expires(api, "forgotten", days=14)
             await until_guard_has_ended(api)
-            await assert_time_to_save(api, clock, minutes=60)
+            await until_kept(api, server, "forgotten", "forgotten", BACK + DAY)
+            await assert_grace_period_to_save(api, server, clock)
 
 
 @pytest.mark.parametrize(("arguments", "minutes"), [((), 60), (("--lifetime-grace", "10m"), 10)])
@@ -147,10 +175,14 @@ async def test_an_export_is_imported_after_the_date(tmp_path: Path, own_etcd: Et
     assert python.run("-m", "quotaapi", "import", *file, "--etcd-prefix", "/new").returncode == 0
     clock.set(BACK)
 
-    with clock.server(tmp_path / "data", own_etcd.endpoint, arguments=("--etcd-prefix", "/new")) as server:
+    with clock.server(tmp_path / "data", own_etcd.endpoint, arguments=("--etcd-prefix", "/new")):
+        pass
+    # The grace period neither ends nor starts again with another server, which is also a new leader.
+    clock.set(BACK + DAY / 2)
+
+    with clock.server(tmp_path / "other", own_etcd.endpoint, arguments=("--etcd-prefix", "/new")) as server:
         async with server.client() as session:
-            assert await survivors(Api(session), clock) == {*PROJECTS}
-            await assert_time_to_save(Api(session), clock, minutes=60)
+            await assert_grace_period_to_save(Api(session), server, clock)
 
 
 async def test_a_change_of_leader_delays_nothing(tmp_path: Path, own_etcd_url: str) -> None:

@@ -238,6 +238,31 @@ async def test_a_budget_can_be_raised_after_an_outage(trial: Trial, is_raised: b
     assert await trial.dates() == dates
 
 
+@pytest.mark.parametrize(
+    ("budget", "away", "lost", "date"),
+    [
+        pytest.param(None, 0, 20, 14, id="due-before-the-restore"),
+        pytest.param(None, 0, 13, 14, id="due-at-the-restore"),
+        pytest.param(None, 20, 2, 14, id="overdue-in-the-backup"),
+        pytest.param(BUDGET, 0, 3, 2, id="spent-budget"),
+    ],
+)
+async def test_a_restore_keeps_a_shoot_for_a_grace_period(
+    trial: Trial, budget, away: int, lost: int, date: int
+) -> None:
+    await trial.edit_quota("each", budget=budget)
+    await trial.wait(1)
+    await trial.be_away(away)
+    await trial.restore(lost)
+
+    trial.world.wait(hours=23)
+    await trial.lead()
+    assert await trial.dates() == {"shoot": date}
+
+    trial.world.wait(hours=1)
+    assert await trial.dates() == {}
+
+
 async def test_a_sponsor_can_extend_a_shoot_after_an_outage(trial: Trial) -> None:
     await trial.be_away(20)
     await trial.lead()
