@@ -1,6 +1,7 @@
 """The guide's command for closing a program postpones no cluster, and none outlives the last day."""
 
 import os
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -51,7 +52,7 @@ def close(kubeconfig: Path, home: Path, last_day: str, scope: str = "-A") -> sub
     environment = os.environ | {
         "HOME": str(home),
         "KUBECONFIG": str(kubeconfig),
-        "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}",
+        "PATH": f"{home / 'bin'}:{Path(sys.executable).parent}:{os.environ['PATH']}",
     }
     return subprocess.run(
         ["bash", "-c", command], env=environment, cwd=ROOT, capture_output=True, text=True, timeout=300, check=False
@@ -139,6 +140,57 @@ def test_it_warns_of_a_binding_whose_members_can_still_postpone(server: ServerPr
 
     assert mentions(done.stderr, "green/binding", "no quota", "postpone")
     assert (done.returncode, dates(server)) == (0, {"shoot": LAST})
+
+
+def after_each_read(home: Path, commands: str) -> None:
+    """Wraps the script's kubectl, so that the Shoots that it reads have already changed when it gets them.
+
+    The shell `commands` make those changes. They find the Shoots in the file `$READ`.
+    """
+    wrapper = home / "bin/kubectl"
+    wrapper.parent.mkdir()
+    wrapper.write_text(f"""#!/bin/bash
+        PATH={Path(str(shutil.which("kubectl"))).parent}:$PATH
+        READ={home}/read.json
+        [ "$1 $2" = "get shoots" ] || exec kubectl "$@"
+        kubectl "$@" >$READ || exit
+        {{ {commands}; }} &>/dev/null
+        cat $READ
+    """)
+    wrapper.chmod(0o755)
+
+
+def have_clusters(server: ServerProcess, *names: str) -> None:
+    binding = a_binding(quotas=["quota"], secret="trial-account")
+    have(server.request, a_profile(), a_quota(days=28, metrics={"cpu": "1000"}), binding, *map(a_shoot, names))
+
+
+def test_one_run_moves_all_clusters_of_a_busy_provisioner(server: ServerProcess, tmp_path: Path) -> None:
+    names = [f"busy-{number}" for number in range(40)]
+    have_clusters(server, *names)
+    status = """'{"status": {"observedGeneration": '$$'}}'"""
+    progress = """'{"metadata": {"annotations": {"example.com/progress": "'$$'"}}}'"""
+    patch = "kubectl patch -f $READ --type=merge"
+    after_each_read(tmp_path, f"{patch} --subresource=status -p {status}; {patch} -p {progress}")
+
+    done = close(server.data_dir / "admin.kubeconfig", tmp_path, LAST[:10])
+
+    assert dates(server) == dict.fromkeys(names, LAST)
+    assert done.returncode == 0, done.stderr
+    assert all("example.com/progress" in own for own in annotations(server).values())
+    assert "remove the annotation" not in done.stdout + done.stderr
+
+
+def test_a_date_that_changes_during_the_run_is_judged_again(server: ServerProcess, tmp_path: Path) -> None:
+    have_clusters(server, "earlier", "later", "deleted")
+    changed = {"earlier": "2096-06-01T00:00:00Z", "later": "2096-07-01T00:00:00Z"}
+    edits = [f"annotate --overwrite shoot {name} {EXPIRATION}={time}" for name, time in changed.items()]
+    after_each_read(tmp_path, "; ".join(f"kubectl -n garden-dev {edit}" for edit in (*edits, "delete shoot deleted")))
+
+    done = close(server.data_dir / "admin.kubeconfig", tmp_path, LAST[:10])
+
+    assert dates(server) == {"earlier": changed["earlier"], "later": LAST}
+    assert done.returncode == 0, done.stderr
 
 
 def test_a_project_whose_binding_stays_keeps_its_dates(tmp_path: Path, clock: SetClock) -> None:
