@@ -1,0 +1,102 @@
+"""In a large program, a report takes the totals' deadlines from the last survey. A machine costs 1 an hour."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from datetime import timedelta
+
+import pytest
+
+from apis.garden.storage_keys import object_key
+from apis.meta.types.times import parse_rfc3339
+from quotaapi.quotaserver.reports import survey
+from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
+from tests.helpers.objects.builders import a_binding, a_priced_profile, a_shoot
+
+HOUR = timedelta(hours=1)
+
+
+async def set_budget(trial: Trial, cost: int, when_spent: str = "Expire") -> None:
+    await trial.edit_quota("total", budget={"metrics": {"cost": str(cost)}, "period": "Once", "whenSpent": when_spent})
+
+
+@pytest.fixture
+async def trial(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Trial]:
+    """Yields two projects with one machine each, under a total of 100."""
+    monkeypatch.setattr(survey, "FEW_SHOOTS", 1)
+    async with a_trial() as started:
+        world = started.world
+        await world.delete("cloudprofiles", "", "aws")
+        await world.create_namespace("other", "")
+        await started.bind("total")
+        await set_budget(started, 100)
+        await world.have(a_priced_profile(small="1", gp2="0"), a_binding(namespace="other", quotas=["total"]))
+        await world.have(a_shoot(), a_shoot(namespace="other"))
+        yield started
+
+
+async def hours_left(trial: Trial) -> float:
+    (row,) = (await trial.report(trial.world.usage("groupBy=object", within=PROJECT)))["rows"]
+    return (parse_rfc3339(row["object"]["end"]["time"]) - trial.world.now) / HOUR
+
+
+async def in_the_background(trial: Trial, seconds: float) -> None:
+    surveying = asyncio.ensure_future(survey.keep_surveying(trial.world.registry.sources, lambda: trial.world.now))
+    await trial.report(asyncio.sleep(seconds))
+    assert surveying.cancel()
+    await asyncio.wait([surveying])
+
+
+async def test_a_report_does_not_read_other_projects_clusters_but_the_background_does(trial: Trial) -> None:
+    assert await hours_left(trial) == 50 + 24
+    await trial.world.delete("shoots", "other", "shoot")
+
+    assert await hours_left(trial) == 50 + 24
+    await in_the_background(trial, 1)
+    assert await hours_left(trial) == 100 + 24
+
+
+async def test_in_a_small_program_a_report_is_never_behind(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(survey, "FEW_SHOOTS", 2)
+    assert await hours_left(trial) == 50 + 24
+
+    await trial.world.delete("shoots", "other", "shoot")
+
+    assert await hours_left(trial) == 100 + 24
+
+
+async def test_a_survey_is_not_used_after_the_clock_has_jumped(trial: Trial) -> None:
+    assert await hours_left(trial) == 50 + 24
+    await trial.world.delete("shoots", "other", "shoot")
+
+    trial.world.wait(hours=1)
+
+    assert await hours_left(trial) == 99 + 24
+
+
+async def test_a_raise_counts_at_once(trial: Trial) -> None:
+    assert await hours_left(trial) == 50 + 24
+
+    await set_budget(trial, 200)
+
+    assert await hours_left(trial) == 100 + 24
+
+
+async def test_a_credit_counts_at_once(trial: Trial) -> None:
+    trial.world.wait(hours=10)
+    assert await hours_left(trial) == 40 + 24
+
+    await trial.world.correct("credit", "other", f"{trial.world.now:%F}", "-10")
+
+    assert await hours_left(trial) == 45 + 24
+
+
+@pytest.mark.parametrize(("when_spent", "projects"), [("Expire", [PROJECT, "other"]), ("Deny", [])])
+async def test_the_alerts_get_each_bindings_predictions(trial: Trial, when_spent: str, projects: list[str]) -> None:
+    await set_budget(trial, 100, when_spent)
+
+    await in_the_background(trial, 1)
+
+    found = trial.world.registry.sources.survey
+    deadline = (trial.world.now + (50 + 24) * HOUR).timestamp()
+    assert found.predicted == {object_key("crosssecretbindings", name, "binding"): [deadline] for name in projects}
+    assert found.shoot_count == len(projects)
