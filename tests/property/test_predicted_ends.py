@@ -281,7 +281,7 @@ async def test_the_prediction_equals_the_model(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", [*range(10), *MORE_SEEDS[:100]])
 async def test_the_model_is_what_happens(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survey, "FEW_SHOOTS", 0)  # As in a large program, the reports then share a survey.
+    monkeypatch.setattr(survey, "FEW_OBJECTS", 0)  # As in a large program, the reports then share a survey.
     program = Program(seed)
     month_end = program.month_end(program.start)
     last = max((month_end, *(cluster.end for cluster in program.clusters if cluster.end != NEVER)))

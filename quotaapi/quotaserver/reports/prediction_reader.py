@@ -44,9 +44,13 @@ class StoredDates(NamedTuple):
 
 
 class PredictionReader:
-    """Reads for one report or one survey. It looks at each binding only once."""
+    """Reads for one report or one survey. It looks at each binding only once.
+
+    `object_count` is the number of Shoots, and of claims inside them, that `shoots` has read.
+    """
 
     def __init__(self, sources: ReportSources, now: datetime) -> None:
+        self.object_count = 0
         self._sources = sources
         self._now = now
         self._expiring: dict[str, Sequence[Record]] = {}
@@ -141,6 +145,7 @@ class PredictionReader:
         entries = self._entries(stored.binding_key)
         total = _decoded(shoot, entries)
         inside = self._sources.reader.by_index(QUOTA_CLAIM.plural, OWNER_INDEX, str(Owner(shoot.key, stored.uid)))
+        self.object_count += 1 + len(inside)
         if inside:
             async for claims in in_parts(inside):
                 for claim in claims:

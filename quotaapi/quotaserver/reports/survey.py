@@ -26,8 +26,8 @@ from quotaapi.quotaserver.reports.sources import ReportSources
 PAUSE_SECONDS: Final = 50.0
 """Together with the survey itself, this keeps its results less than a minute old."""
 
-FEW_SHOOTS: Final = 100
-"""A survey of this many Shoots only takes a few milliseconds, so each report makes its own."""
+FEW_OBJECTS: Final = 100
+"""A survey of this many Shoots and claims only takes a few milliseconds, so each report makes its own."""
 
 _MAX_AGE: Final = timedelta(minutes=2)
 """A survey only gets older than this if the clock has jumped, or the server is overloaded."""
@@ -62,7 +62,7 @@ async def survey_unless_known(sources: ReportSources, total: Record, now: dateti
 
 def _is_known(sources: ReportSources, total: Record, now: datetime) -> bool:
     last = sources.survey
-    if last.time is None or abs(now - last.time) > _MAX_AGE or last.shoot_count <= FEW_SHOOTS:
+    if last.time is None or abs(now - last.time) > _MAX_AGE or last.object_count <= FEW_OBJECTS:
         return False
     return last.terms.get(total.key) == _terms(sources, total)
 
@@ -97,7 +97,7 @@ async def _survey(sources: ReportSources, now: datetime) -> None:
         await pause()
     last = sources.survey
     last.time = now
-    last.shoot_count = len(shoots)
+    last.object_count = reader.object_count
     last.terms = {key: _terms(sources, quota) for key, (quota, _) in totals.items()}
     last.deadlines = {
         key: [deadline for budget in budgets for deadline in budget.deadlines] for key, (_, budgets) in totals.items()

@@ -22,7 +22,7 @@ async def set_budget(trial: Trial, cost: int, when_spent: str = "Expire") -> Non
 @pytest.fixture
 async def trial(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Trial]:
     """Yields two projects with one machine each, under a total of 100."""
-    monkeypatch.setattr(survey, "FEW_SHOOTS", 1)
+    monkeypatch.setattr(survey, "FEW_OBJECTS", 1)
     async with a_trial() as started:
         world = started.world
         await world.delete("cloudprofiles", "", "aws")
@@ -56,7 +56,7 @@ async def test_a_report_does_not_read_other_projects_clusters_but_the_background
 
 
 async def test_in_a_small_program_a_report_is_never_behind(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survey, "FEW_SHOOTS", 2)
+    monkeypatch.setattr(survey, "FEW_OBJECTS", 2)
     assert await hours_left(trial) == 50 + 24
 
     await trial.world.delete("shoots", "other", "shoot")
@@ -99,4 +99,4 @@ async def test_the_alerts_get_each_bindings_predictions(trial: Trial, when_spent
     found = trial.world.registry.sources.survey
     deadline = (trial.world.now + (50 + 24) * HOUR).timestamp()
     assert found.predicted == {object_key("crosssecretbindings", name, "binding"): [deadline] for name in projects}
-    assert found.shoot_count == len(projects)
+    assert found.object_count == len(projects)
