@@ -1,19 +1,24 @@
 """The `--trial` benchmark, which measures the daily work of a sponsor and a member in a trial program."""
 
 import asyncio
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from hack.bench import clients, past_days, servers
+from hack.bench import clients, past_days, servers, workloads
 from hack.bench.members import API
 from hack.bench.registered_cluster import ADMINISTRATOR, Person, RegisteredCluster
 from hack.bench.report import Table, say
 from hack.bench.site import Site
 from hack.bench.trial_program import ACCOUNT, FIRST_PROJECT, PROFILE_PATH, SHARE, SPONSOR, TOTAL, TrialProgram
 from hack.bench.views import Views
+from hack.bench.workloads import Write
+
+_BACKGROUND_SECONDS = 100
+"""Long enough for two of the server's surveys of the Shoots."""
 
 _MEMBER = Person("member", FIRST_PROJECT)
 _ONE_PROJECT = (
@@ -21,6 +26,7 @@ _ONE_PROJECT = (
     f"/clusters/{FIRST_PROJECT}/cluster-0",
     f"/bill?namespace={FIRST_PROJECT}",
     *(f"{command} -n {FIRST_PROJECT}" for command in ("show", "expiring", "report")),
+    f"GET {API}/namespaces/{FIRST_PROJECT}/usagereports?groupBy=object",
 )
 _VIEWS = {
     ADMINISTRATOR: (
@@ -71,12 +77,8 @@ def _measure(sites: Sequence[Site], rounds: int, only: Sequence[str]) -> Iterato
         memory.add("after its start", site.name, site.server.resident_mb())
     # The views come last, because `verify` would object to how they touch the history.
     if not only:
-        operations = Table("CPU time, ms", names)
-        with ThreadPoolExecutor() as threads:
-            for site, figures in zip(sites, threads.map(_operations, sites), strict=True):
-                for row, seconds in figures.items():
-                    operations.add(row, site.name, seconds * 1e3)
-        yield operations
+        yield _table("background work, ms", sites, _background)
+        yield _table("CPU time, ms", sites, _operations)
     views = Views(sites, rounds)
     for person, wanted in ({ADMINISTRATOR: only} if only else _VIEWS).items():
         views.measure(person, wanted)
@@ -84,6 +86,38 @@ def _measure(sites: Sequence[Site], rounds: int, only: Sequence[str]) -> Iterato
     for site in sites:
         memory.add("at its peak", site.name, site.server.peak_resident_mb())
     yield memory
+
+
+def _table(title: str, sites: Sequence[Site], measure: Callable[[Site], Mapping[str, float]]) -> Table:
+    """Measures all sites at once. `measure` returns seconds, by row."""
+    table = Table(title, [site.name for site in sites])
+    with ThreadPoolExecutor() as threads:
+        for site, figures in zip(sites, threads.map(measure, sites), strict=True):
+            for row, seconds in figures.items():
+                table.add(row, site.name, seconds * 1e3)
+    return table
+
+
+def _background(site: Site) -> dict[str, float]:
+    """Returns what the server's background work costs while it is idle, and how much it holds up creates."""
+
+    def creates_and_deletes() -> Iterator[Write]:
+        shoots = f"{API}/namespaces/{FIRST_PROJECT}/shoots"
+        end = time.monotonic() + _BACKGROUND_SECONDS
+        while time.monotonic() < end:
+            yield Write(shoots, workloads.SHOOTS.build("brief"))
+            yield Write(f"{shoots}/brief", {}, "DELETE")
+
+    site.wait_quiet()
+    before = site.server.cpu_seconds()
+    time.sleep(_BACKGROUND_SECONDS)
+    idle = site.server.cpu_seconds() - before
+    creates = sorted(asyncio.run(clients.latencies_ms(site.server, creates_and_deletes()))[::2])
+    return {
+        "an idle server's CPU time in a second": idle / _BACKGROUND_SECONDS,
+        "the median create, one at a time": creates[len(creates) // 2] / 1e3,
+        "the slowest create": creates[-1] / 1e3,
+    }
 
 
 def _operations(site: Site) -> dict[str, float]:
