@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from apis.garden.v1beta1.gardener.secretbindings import PROFILE_LABEL
+from apis.garden.v1beta1.gardener.secretbindings import NOTIFY, PROFILE_LABEL
 from tests.helpers.facts import mentions
 from tests.helpers.server.chart import run
 from tests.helpers.server.process import ROOT
@@ -34,6 +34,13 @@ def test_a_project_can_have_another_share() -> None:
     bindings = objects("projects: [{namespace: a, group: a, share: large}, {namespace: b, group: b, share: }]")
 
     assert [binding["quotas"][1]["name"] for binding in bindings] == ["large", "trial-project"]
+
+
+@pytest.mark.parametrize("address", ["a@example.com", "#quota-a"])
+def test_a_project_can_have_an_address(address: str) -> None:
+    bindings = objects(f'projects: [{{namespace: a, group: a, notify: "{address}"}}, {{namespace: b, group: b}}]')
+
+    assert [binding["metadata"].get("annotations") for binding in bindings] == [{NOTIFY: address}, None]
 
 
 def test_a_namespace_has_its_labels_and_outlives_its_release() -> None:
@@ -73,6 +80,7 @@ def test_a_group_in_quotes_stays_as_it_is(group: str) -> None:
         ("projects: [{namespace: a, group: a, labels: [team]}]", ["project 1", "labels must look like"]),
         ("projects: [{namespace: a, group: a, labels: {cost-center: 007}}]", ["label cost-center", "quotes"]),
         ("projects: [{namespace: a, group: a, labels: {team: }}]", ["label team", "value"]),
+        ("projects:\n- namespace: a\n  group: a\n  notify: #quota-a", ["project 1", "notify", "quotes"]),
         ("projects: [{namespace: a, group: a, shares: large}]", ["unknown key shares"]),
         ("projects: [{namespace: a, group: a}, {namespace: a, group: b}]", ["project 2", "already"]),
         ("projects: [{namespace: garden-trial, group: a}]", ["garden-trial", "Secret"]),

@@ -1,5 +1,6 @@
-# An Alertmanager configuration that sends each quota's alerts to its `contact` or `notify`. Replace example.com, and merge this file
-# into your own configuration. For details, see docs/tasks/monitoring.md, "Notifications".
+# An Alertmanager configuration that sends each quota's alerts to its `contact` or `notify`, and each project's to the address
+# on its binding. Replace example.com, and merge this file into your own configuration.
+# For details, see docs/tasks/monitoring.md, "Notifications".
 global:
   smtp_smarthost: smtp.example.com:587
   smtp_from: quotas@example.com
@@ -13,20 +14,27 @@ route:
     matchers:
     - alertname =~ "QuotaNotEnforced|QuotaNotReady"
     continue: true
-  # Anyone who can edit a quota can set these fields to any text. These patterns match the whole text, and are the only
-  # thing that stops that person from sending messages to strangers, so keep them narrow.
+  # Anyone who can edit a quota or a binding can set the recipient to any text. These patterns match the whole text, and are
+  # the only thing that stops that person from sending messages to strangers, so keep them narrow.
   - receiver: quota-mail
     matchers:
     - alertname =~ "Quota[A-Z].*"
     - recipient =~ "[A-Za-z0-9_+-]+([.][A-Za-z0-9_+-]+)*@example[.]com"
     group_by: [recipient, quota_namespace, quota]
     repeat_interval: 24h
+    # A message repeats all alerts of its group, so each date that a project hears of has its own group.
+    routes: &clusters
+    - matchers:
+      - alertname = "QuotaClusterExpiring"
+      - quota = ""
+      group_by: [recipient, workload_namespace, expiration_time, prediction]
   - receiver: quota-chat
     matchers:
     - alertname =~ "Quota[A-Z].*"
     - recipient =~ "#quota-[a-z0-9_-]+"
     group_by: [recipient, quota_namespace, quota]
     repeat_interval: 24h
+    routes: *clusters
 
 receivers:
 # Replace this with your own default receiver. It gets the alerts whose recipient is missing or doesn't match.
@@ -35,7 +43,9 @@ receivers:
   email_configs:
   - to: '{{ .GroupLabels.recipient }}'
     headers:
-      Subject: &title 'Quota {{ .GroupLabels.quota_namespace }}/{{ .GroupLabels.quota }} needs your attention'
+      Subject: &title >-
+        {{ if .GroupLabels.quota }}Quota {{ .GroupLabels.quota_namespace }}/{{ .GroupLabels.quota }} needs your attention
+        {{- else }}A cluster in {{ .GroupLabels.workload_namespace }} will be deleted{{ end }}
     # The default HTML links to Alertmanager, which shows the alerts of all teams.
     html: ''
     text: &summaries |

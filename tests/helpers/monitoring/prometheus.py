@@ -47,8 +47,13 @@ class Prometheus:
         rules: Sequence[Object] = (),
         meters: Sequence[MeterProcess] = (),
         alertmanager: int = 0,
+        resend_delay: str = "1s",
     ) -> None:
-        """`rules` are the groups of a rule file. `alertmanager` is a port on loopback."""
+        """`rules` are the groups of a rule file. `alertmanager` is a port on loopback.
+
+        Alertmanager ends an alert that hasn't been sent again for four times the `resend_delay`.
+        """
+        self._resend_delay = resend_delay
         directory.mkdir()
         self._directory = directory
         self._port = reserved_port(self)
@@ -76,7 +81,7 @@ class Prometheus:
                     BINARY or "prometheus",
                     f"--config.file={self._directory / 'prometheus.yaml'}",
                     f"--storage.tsdb.path={self._directory / 'data'}",
-                    "--rules.alert.resend-delay=1s",
+                    f"--rules.alert.resend-delay={self._resend_delay}",
                     f"--web.listen-address=127.0.0.1:{self._port}",
                 ],
                 stdin=subprocess.DEVNULL,

@@ -22,9 +22,15 @@ class SetClock:
     so that heartbeats never time out.
 
     A step stands for time in which the server kept running. With `jumps`, the server takes it for a jump of its clock.
+
+    With `surveys_often`, a server renews the predictions in its metrics twice a second, instead of once a minute.
     """
 
-    def __init__(self, path: Path, start: datetime, *, has_meter: bool = False, jumps: bool = False) -> None:
+    def __init__(
+        self, path: Path, start: datetime, *, has_meter: bool = False, jumps: bool = False, surveys_often: bool = False
+    ) -> None:
+        if surveys_often:
+            path.with_suffix(".surveys").touch()
         if jumps:
             path.with_suffix(".jumps").touch()
         if has_meter:
@@ -56,13 +62,14 @@ class SetClock:
         return ServerProcess(data_dir, etcd_servers=etcd_url, arguments=arguments, program=program)
 
 
-def _serve(arguments: Sequence[str], clock: Clock, *, has_meter: bool, jumps: bool) -> int:
+def _serve(arguments: Sequence[str], clock: Clock, *, has_meter: bool, jumps: bool, surveys_often: bool) -> int:
     from admission.enforcement import heartbeats
     from quotaapi.cli.serve.command import run
 
     with (
         patch.multiple(heartbeats, TIMEOUT=_CENTURY, STOP_AFTER=_CENTURY) if has_meter else nullcontext(),
         nullcontext() if jumps else patch("quotaapi.controllers.manager.CLOCK_JUMP", _CENTURY),
+        patch("quotaapi.quotaserver.reports.survey.PAUSE_SECONDS", 0.5) if surveys_often else nullcontext(),
     ):
         return run(arguments, clock)
 
@@ -84,7 +91,9 @@ def serve(path: str, ahead_seconds: str, command: str, *arguments: str) -> int:
     if command == "ui":
         return _ui(arguments, clock)
     has_meter = Path(path).with_suffix(".meter").exists()
-    return _serve(arguments, clock, has_meter=has_meter, jumps=Path(path).with_suffix(".jumps").exists())
+    jumps = Path(path).with_suffix(".jumps").exists()
+    surveys_often = Path(path).with_suffix(".surveys").exists()
+    return _serve(arguments, clock, has_meter=has_meter, jumps=jumps, surveys_often=surveys_often)
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ from uuid import uuid4
 
 import pytest
 
+from apis.garden.v1beta1.gardener.secretbindings import NOTIFY
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
@@ -211,6 +212,19 @@ def test_unbinding_needs_another_review_after_a_new_cluster(project: Project) ->
 
     page.shows(ERROR, NOT_SAVED)
     page.shows(WARNING, "2 existing Shoots")
+
+
+def test_a_binding_keeps_its_address_when_it_is_moved_and_unbound(project: Project) -> None:
+    address = {NOTIFY: "blue@example.com"}
+    project.call("PATCH", "crosssecretbindings/binding", {"metadata": {"annotations": address}})
+    project.create()
+    query = f"bindToNamespace={project.name}&kind=CrossSecretBinding&binding=binding"
+
+    project.review("bind").press("Bind anyway")
+    Reader(project.site.url, ADMIN, f"/quotas/{project.name}/short/unbind?{query}").press("Unbind the quota")
+
+    binding = project.call("GET", "crosssecretbindings/binding")
+    assert (binding["quotas"], binding["metadata"]["annotations"]) == ([], address)
 
 
 def give_notice(project: Project) -> None:

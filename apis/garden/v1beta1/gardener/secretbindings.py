@@ -10,6 +10,7 @@ If the secret is in another namespace, the binding's quotas must be in that name
 quotas under the control of the secret's owner.
 """
 
+import re
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 
@@ -24,7 +25,7 @@ from apis.meta.schema.common_fields import namespace_name, object_name
 from apis.meta.schema.schema import Schema
 from apis.meta.schema.structural import ListOf, String, Struct
 from apis.meta.storage.record import Header
-from apis.meta.unstructured import list_at, own_namespace, text_at
+from apis.meta.unstructured import dict_at, list_at, own_namespace, text_at
 from apis.meta.values import Object
 
 MAX_QUOTAS = 16
@@ -35,6 +36,13 @@ A valid binding has at most one quota per scope. This limit just keeps that chec
 
 ALLOW_MISSING = f"quota.{GROUP}/allow-missing-references"
 """The annotation that allows a binding to be created before its secret and its quotas exist."""
+
+NOTIFY = f"quota.{GROUP}/notify"
+"""The annotation with the project's own address, which gets the alerts about the binding's clusters and quotas."""
+
+_NOTIFY_PATH = f"metadata.annotations[{NOTIFY}]"
+_MAX_ADDRESS_LENGTH = 256
+_ONE_ADDRESS = re.compile(r"([^\s,;@<>]+@|#)[^\s,;@<>]+")
 
 PROFILE_LABEL = f"cloudprofile.{GROUP}/name"
 """The label with which Gardener marks the CloudProfile that a binding's account belongs to."""
@@ -60,6 +68,12 @@ def quotas_of(binding: Object) -> list[QuotaRef]:
 def allows_missing(binding: Object | None) -> bool:
     """Returns whether a binding has the annotation that allows it to refer to a missing secret or missing quotas."""
     return text_at(binding, "metadata", "annotations", ALLOW_MISSING) == "true"
+
+
+def address_of(binding: Object) -> str:
+    """Returns a binding's address for alerts. The result is empty if it has none, or if it can't be a label's value."""
+    address = text_at(binding, "metadata", "annotations", NOTIFY)
+    return address if len(address) <= _MAX_ADDRESS_LENGTH and address.isprintable() else ""
 
 
 def missing_reference(path: str, kind: str, namespace: str, name: str) -> FieldError:
@@ -101,17 +115,37 @@ def _repeated_quotas(new: Object) -> Iterator[FieldError]:
         seen.add((namespace, name))
 
 
-def _private_rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
-    return _repeated_quotas(new)
+def _new_address(new: Object, old: Object | None) -> str | None:
+    """Returns the address that a request adds or changes, or None if there is none."""
+    address = dict_at(new, "metadata", "annotations").get(NOTIFY)
+    is_new = isinstance(address, str) and address != dict_at(old, "metadata", "annotations").get(NOTIFY)
+    return address if is_new else None
 
 
-def _cross_rules(new: Object, _old: Object | None) -> Iterator[FieldError]:
+def _long_address(new: Object, old: Object | None) -> Iterator[FieldError]:
+    if len(_new_address(new, old) or "") > _MAX_ADDRESS_LENGTH:
+        yield field_errors.too_long(_NOTIFY_PATH, _MAX_ADDRESS_LENGTH)
+
+
+def _warnings(new: Object, old: Object | None) -> list[str]:
+    # It is only a warning, because the routes in Alertmanager decide what an address looks like.
+    if _new_address(new, old) is None or _ONE_ADDRESS.fullmatch(address_of(new)):
+        return []
+    return [f"{_NOTIFY_PATH}: this is not a single email address or #channel, so the project may get no alerts"]
+
+
+def _private_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
+    yield from _repeated_quotas(new)
+    yield from _long_address(new, old)
+
+
+def _cross_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     lender = secret_of(new)[0]
     detail = f"must be the namespace of the secret ({lender})"
     for index, (namespace, _name) in enumerate(quotas_of(new)):
         if namespace and lender and namespace != lender:
             yield field_errors.invalid(f"quotas[{index}].namespace", namespace, detail)
-    yield from _repeated_quotas(new)
+    yield from _private_rules(new, old)
 
 
 def _either_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
@@ -209,6 +243,7 @@ def _binding(
         in_use_finalizer=IN_USE,
         defaults=defaults,
         rules=bounded(rules),
+        warnings=_warnings,
         refuses_empty_fields=True,
         lost_values=_lost_quotas,
         indexes={"quota": _quota_keys, "secret": _secret_keys, PROTECTED: protection_index},

@@ -2,7 +2,7 @@
 
 import pytest
 
-from apis.garden.v1beta1.gardener.secretbindings import quotas_of, secret_of
+from apis.garden.v1beta1.gardener.secretbindings import NOTIFY, quotas_of, secret_of
 from apis.garden.v1beta1.register import BY_KIND, CROSS_SECRET_BINDING
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
@@ -102,3 +102,34 @@ def test_a_binding_is_found_by_each_of_its_quotas() -> None:
     binding = a_binding(quotas=["a", "b"])
 
     assert CROSS_SECRET_BINDING.indexes["quota"](binding) == ("garden-trial/a", "garden-trial/b")
+
+
+def with_address(address: str, kind: str = "CrossSecretBinding") -> Object:
+    binding = a_binding(kind=kind)
+    binding["metadata"]["annotations"] = {NOTIFY: address}
+    return binding
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_an_address_that_is_too_long_is_refused_unless_it_is_already_stored(kind: str) -> None:
+    binding = with_address("a" * 256 + "@example.com", kind)
+
+    [fault] = faults(binding)
+
+    assert mentions(fault, NOTIFY, "256")
+    assert list(BY_KIND[kind].rules(binding, binding)) == []
+
+
+@pytest.mark.parametrize("address", ["", "blue", "a@example.com, b@example.com", "Ann <a@example.com>", "a@x\n"])
+def test_a_new_text_that_is_not_one_address_gets_a_warning(address: str) -> None:
+    binding = with_address(address)
+
+    [warning] = CROSS_SECRET_BINDING.warnings(binding, a_binding())
+
+    assert mentions(warning, NOTIFY)
+    assert CROSS_SECRET_BINDING.warnings(binding, binding) == []
+
+
+@pytest.mark.parametrize("address", ["blue+trial@example.com", "#quota-blue"])
+def test_an_email_address_or_a_channel_gets_no_warning(address: str) -> None:
+    assert CROSS_SECRET_BINDING.warnings(with_address(address), None) == []
