@@ -3,6 +3,7 @@
 Kubernetes only protects such a claim from deletion while its controlling owner has the pod's uid. Without that owner,
 the claim can be deleted, and the pod keeps the volume for free. A tenant can also make the garbage collector or a
 StatefulSet remove the owner, so nobody is exempt. Those controllers retry, and succeed once the pod has stopped.
+The webhook only skips updates whose lost owner can't be a pod (`update_conditions.LOSES_CONTROLLER`).
 
 This rule always fails open. A StatefulSet keeps its claims by removing their owner, and if an outage refused that, the
 garbage collector would delete them along with that owner.

@@ -1,11 +1,9 @@
 """A namespace that fails open loses no pod during an outage, and its neighbor exceeds no limit."""
 
 import asyncio
-import os
 import shlex
-import signal
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -20,6 +18,7 @@ from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.environment import served
 from tests.helpers.kubernetes.metering import Metering, Team, create_pod
 from tests.helpers.objects.builders import a_meter, a_pod
+from tests.helpers.server.process import paused
 from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -46,16 +45,6 @@ def cluster(kube_bin: Path, tmp_path: Path, server_etcd: EtcdProcess) -> Iterato
 def metering(cluster: RealCluster, tmp_path: Path) -> Iterator[Metering]:
     with closing(Metering(cluster, tmp_path)) as started:
         yield started
-
-
-@contextmanager
-def paused(pid: int) -> Iterator[None]:
-    """Stops a process. Its connections stay open but silent, like those of a dead node."""
-    os.kill(pid, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        os.kill(pid, signal.SIGCONT)
 
 
 async def create(api: Api, team: Team, name: str) -> Answer:

@@ -18,6 +18,7 @@ from tests.helpers.facts import mentions
 from tests.helpers.kubernetes.cluster import Object, RealCluster
 from tests.helpers.kubernetes.metering import Metering, Team
 from tests.helpers.objects.builders import a_core, a_pod
+from tests.helpers.server.process import paused
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -28,6 +29,7 @@ PRICES = [
     for metric, price in (("requests.storage", "1"), (f"dear{OF_CLASS}", "5"), (f"free{OF_CLASS}", "0"))
 ]
 BIND_COMPLETED = {"pv.kubernetes.io/bind-completed": "yes"}
+RETAIN = '--patch={"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain"}}}'
 REFUSED = b"ephemeral volume"
 
 
@@ -92,8 +94,8 @@ class Tenant:
         owner: Object = self.get(f"pvc/{name}-{volume}")["metadata"]["ownerReferences"][0]
         return owner
 
-    def adopt(self) -> None:
-        """Makes a StatefulSet treat the ephemeral claim `s-0-s-0` as its own, which takes it from the pod `s-0`."""
+    def create_adopter(self) -> None:
+        """Creates the StatefulSet `s`, which treats the ephemeral claim `s-0-s-0` of the pod `s-0` as its own."""
         template = {"metadata": {"labels": {"app": "s-0"}}, "spec": a_pod("s-0", self.namespace)["spec"]}
         spec = {
             "selector": {"matchLabels": {"app": "s-0"}},
@@ -105,13 +107,16 @@ class Tenant:
         self.run(
             "create", "-f-", body=a_core("StatefulSet", "s", self.namespace, spec=spec) | {"apiVersion": "apps/v1"}
         )
-        tried = ("events", "-n", self.namespace, "--field-selector=involvedObject.kind=StatefulSet,reason=FailedUpdate")
-        self.cluster.wait(lambda: bool(self.cluster.get(*tried)["items"]))
 
-    def start_stateful_set(self, name: str, **retention: str) -> None:
-        """Creates a StatefulSet with one replica, whose claim is `data-NAME-0`."""
+    def has_adopter_failed(self) -> bool:
+        tried = ("events", "-n", self.namespace, "--field-selector=involvedObject.kind=StatefulSet,reason=FailedUpdate")
+        return bool(self.cluster.get(*tried)["items"])
+
+    def start_stateful_set(self, name: str, replicas: int = 1, **retention: str) -> None:
+        """Creates a StatefulSet, whose first claim is `data-NAME-0`."""
         pod = a_pod(name, self.namespace)["spec"] | {"nodeName": "none"}
         spec = {
+            "replicas": replicas,
             "selector": {"matchLabels": {"app": name}},
             "template": {"metadata": {"labels": {"app": name}}, "spec": pod},
             "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": SIZE}],
@@ -202,7 +207,8 @@ def test_an_ephemeral_claim_stays_with_its_pod_until_that_has_stopped(tenant: Te
         tenant.set_owners("updated-data"),
     ]
     orphan_claims(tenant, [owners["shared-data"], other])
-    tenant.adopt()
+    tenant.create_adopter()
+    cluster.wait(tenant.has_adopter_failed)
     # An unused claim shows that the controllers have had their turn.
     tenant.run("create", "-f-", body=tenant.claim("unused"))
     tenant.run("delete", "pvc", "--all", "--wait=false")
@@ -218,6 +224,28 @@ def test_an_ephemeral_claim_stays_with_its_pod_until_that_has_stopped(tenant: Te
     cluster.kubectl("delete", "pods", "--all", "-n", tenant.namespace, "--force", "--wait=false")
     cluster.wait(lambda: not cluster.get("pods,pvc", "-n", tenant.namespace)["items"])
     cluster.wait(lambda: not tenant.costs())
+
+
+@pytest.mark.parametrize("is_hidden", [False, True])
+def test_an_owner_that_poses_as_a_stateful_set_frees_no_ephemeral_claim(tenant: Tenant, is_hidden: bool) -> None:
+    """The controller ignores a reference with a false uid, unless that is hidden behind a true one."""
+    cluster = tenant.cluster
+    pod = tenant.start_pod("s-0", "s-0")
+    cluster.wait(lambda: bool(tenant.costs()))
+    before = tenant.ownership()
+
+    with cluster.controllers_paused():
+        tenant.create_adopter()
+        true = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "s"}
+        true["uid"] = tenant.get("statefulset/s")["metadata"]["uid"]
+        forged = true | {"uid": pod["uid"], "controller": True}
+        assert not tenant.set_owners("s-0-s-0", *([true, forged] if is_hidden else [forged]))
+    # The controller updates the claim before the pod, which it can never make match its template.
+    cluster.wait(tenant.has_adopter_failed)
+
+    assert tenant.ownership() == before
+    assert tenant.costs() == {"s-0-s-0": 5}
+    tenant.run("delete", "statefulset/s", "--wait=false")
 
 
 def test_other_changes_of_owners_are_admitted(tenant: Tenant) -> None:
@@ -261,13 +289,44 @@ def test_stateful_sets_keep_their_claims_while_no_meter_runs(cluster: RealCluste
     refused = tenant.attempt("patch", "pvc/data-retained-0", "--type=merge", "--patch", encode(dearer).decode())
     assert b"failed calling webhook" in refused.stderr
     tenant.run("scale", "statefulset/scaled", "--replicas=1")
-    retain = '--patch={"spec": {"persistentVolumeClaimRetentionPolicy": {"whenDeleted": "Retain"}}}'
-    tenant.run("patch", "statefulset/retained", retain)
+    tenant.run("patch", "statefulset/retained", RETAIN)
     cluster.wait(lambda: not tenant.owned())
 
     tenant.run("delete", "statefulset/retained")
     cluster.wait(lambda: "deletionTimestamp" in tenant.get("pod/retained-0")["metadata"])
     cluster.kubectl("delete", "pods", "--all", *here, "--force")
+    claims = [claim["metadata"] for claim in tenant.get("pvc")["items"]]
+    assert {claim["name"]: claim["uid"] for claim in claims if "deletionTimestamp" not in claim} == before
+
+
+def unanswered_owner_checks(cluster: RealCluster) -> float:
+    """Returns how often kube-apiserver has given up on the webhook that checks the owners of claims."""
+    lines = cluster.kubectl("get", "--raw=/metrics").stdout.decode().splitlines()
+    failures = (line for line in lines if line.startswith("apiserver_admission_webhook_fail_open_count"))
+    return sum(float(line.split()[-1]) for line in failures if "owner-" in line)
+
+
+def test_a_meter_that_hangs_does_not_hold_up_a_change_to_retain(cluster, metering: Metering, request) -> None:
+    """If each claim waited for the meter, deleting the StatefulSet a few seconds later would delete them all."""
+    tenant = Tenant(cluster, metering.team({}))
+    here = ("-n", tenant.namespace)
+    cluster.kubectl("create", "rolebinding", "edit", *here, "--clusterrole=edit", "--user=tenant")
+    (meter,) = metering.start()
+    metering.enforce(tenant.team.meter(), tenant.team.meter(VOLUME_CLAIMS, prices=PRICES))
+    request.addfinalizer(lambda: cluster.kubectl("delete", "pods", "--all", *here, "--force", "--wait=false"))
+    tenant.start_stateful_set("db", 3, whenDeleted="Delete")
+    cluster.wait(lambda: len(tenant.owned()) == len(tenant.get("pods")["items"]) == 3)
+    before = {name: uid for name, (uid, _) in tenant.ownership().items()}
+    unanswered = unanswered_owner_checks(cluster)
+
+    with paused(meter.pid):
+        tenant.run("patch", "statefulset/db", RETAIN)
+        cluster.wait(lambda: not tenant.owned())
+        assert unanswered_owner_checks(cluster) == unanswered
+        tenant.run("delete", "statefulset/db")
+        cluster.wait(lambda: all("deletionTimestamp" in pod["metadata"] for pod in tenant.get("pods")["items"]))
+        cluster.kubectl("delete", "pods", "--all", *here, "--force")
+
     claims = [claim["metadata"] for claim in tenant.get("pvc")["items"]]
     assert {claim["name"]: claim["uid"] for claim in claims if "deletionTimestamp" not in claim} == before
 
