@@ -281,3 +281,11 @@ async def test_the_default_says_what_to_do_and_admits_it(tenant: Tenant) -> None
 
     assert mentions(await tenant.refusal(Case(overflowing, [FORCE])), "30 minutes", "kubectl delete --now")
     assert await tenant.refusal(Case(overflowing, [delete(), delete(1)])) == ""
+
+
+async def test_the_owner_of_a_terminating_pod_is_sent_to_an_administrator(tenant: Tenant) -> None:
+    """The pod is still there after `kubectl delete --now`, so that advice wouldn't help."""
+    message = await tenant.refusal(Case(pod(grace=MONTH), [delete(), delete(1), FORCE]))
+
+    assert mentions(message, "terminating", "administrator")
+    assert "--now" not in message
