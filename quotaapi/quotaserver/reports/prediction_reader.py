@@ -2,45 +2,31 @@
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Final
 
 from admission.quota.model.charge_targets import usage_key
 from admission.quota.model.spending import millis_of, spending_of
 from admission.quota.model.usage import Usage, add, decode, rate_of
-from admission.shoots.budget_expiration import Deadlines, annotations_of, deadlines_of, renews_before
-from admission.shoots.kind import SHOOT_KIND
-from admission.shoots.lifetimes import regular_expiration_of
+from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.metric_names import COST
-from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, Owner
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
 from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
-from apis.garden.v1beta1.reports.usagereport import EndReason
 from apis.meta.storage.record import Record
 from apis.meta.types.quantity import nano_hours_of
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.types.units import ZERO, to_nano_millis
-from apis.meta.unstructured import is_terminating, text_at
-from apis.meta.values import Object
+from apis.meta.unstructured import text_at
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.prediction import End, RunningBudget, RunningShoot
 from quotaapi.quotaserver.reports.sources import ReportSources
+from quotaapi.quotaserver.reports.stored_dates import StoredDates, stored_dates
 
 _STORED_DATES_BYTES: Final = 800
-
-
-class StoredDates(NamedTuple):
-    """What an object itself says about its end. `regular` ignores budgets. The last three fields are for a Shoot."""
-
-    regular: datetime | None
-    is_terminating: bool
-    deadlines: Deadlines
-    binding_key: str = ""
-    uid: str = ""
 
 
 class PredictionReader:
@@ -62,17 +48,13 @@ class PredictionReader:
         version = (record.mod_revision, hash(record.body))
         known: tuple[object, StoredDates] | None = self._sources.stored_ends.get(None, record.key)
         if known is None or known[0] != version:
-            known = (version, _stored_dates(record.object()))
+            known = (version, stored_dates(record.object()))
             self._sources.stored_ends.put(None, record.key, known, _STORED_DATES_BYTES)
         return known[1]
 
     def stored_end(self, stored: StoredDates) -> End | None:
-        """Returns an object's earliest date. A deadline doesn't count if its budget renews first, which lifts it."""
-        end = End(stored.regular, EndReason.EXPIRATION) if stored.regular else None
-        for quota, time in stored.deadlines.items():
-            if (end is None or time < end.time) and not self._renews_before(quota, time):
-                end = End(time, EndReason.BUDGET_SPENT, quota)
-        return end
+        """Returns an object's end without any prediction."""
+        return stored.end(self._now, self._quota)
 
     def expiring_quotas(self, binding_key: str) -> Sequence[Record]:
         """Returns the quotas whose budgets can delete a binding's Shoots."""
@@ -171,10 +153,9 @@ class PredictionReader:
                 if (record := read(selecting.key)) and views.quota(record).uid == selecting.uid:
                     yield record
 
-    def _renews_before(self, quota: QuotaRef, deadline: datetime) -> bool:
-        record = self._sources.reader.by_key(quota.key)
-        budget = self._sources.views.quota(record).budget if record else None
-        return budget is not None and renews_before(budget.period, self._now, deadline)
+    def _quota(self, key: str) -> QuotaView | None:
+        record = self._sources.reader.by_key(key)
+        return self._sources.views.quota(record) if record else None
 
     def _grant_end(self, name: str) -> int | None:
         request = self._sources.reader.by_key(object_key(QUOTA_REQUEST.plural, *name.split("/")))
@@ -185,12 +166,3 @@ class PredictionReader:
 def _decoded(record: Record, entries: frozenset[str]) -> Usage:
     charge = record.header.charge or {}
     return decode({name: charge[name] for name in entries & charge.keys()})
-
-
-def _stored_dates(obj: Object) -> StoredDates:
-    if obj["kind"] != SHOOT.kind:
-        text = text_at(obj, "spec", "expirationTime")
-        return StoredDates(parse_rfc3339(text) if text else None, is_terminating(obj), {})
-    (binding_key,) = SHOOT_KIND.bindings(obj)
-    deadlines = deadlines_of(annotations_of(obj))
-    return StoredDates(regular_expiration_of(obj), is_terminating(obj), deadlines, binding_key, obj["metadata"]["uid"])

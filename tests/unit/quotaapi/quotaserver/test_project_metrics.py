@@ -7,7 +7,7 @@ import pytest
 
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.gardener.secretbindings import NOTIFY
-from apis.garden.v1beta1.gardener.shoot import EXPIRATION
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.quotaserver.expiration_metrics import expiration_metrics
@@ -60,6 +60,20 @@ async def test_each_cluster_is_only_reported_to_the_address_of_its_own_binding(w
     found = await series(world, "project_expiration_timestamp_seconds", "recipient")
 
     assert found == [("one@x", after(10)), ("one@x", after(20)), ("one@x", after(30)), ("two@x", after(40))]
+
+
+@pytest.mark.parametrize(("deadline", "announced"), [(59, 59), (61, 90)])
+async def test_a_deadline_after_the_months_end_is_not_announced(world: World, deadline: int, announced: int) -> None:
+    share = a_quota(name="monthly", scope="project")
+    share["spec"]["budget"] = {"metrics": {"cpu": "1000"}, "period": "Month", "whenSpent": "Expire"}
+    postponed = ending("a", "one", deadline)  # February begins in 60 hours.
+    annotations = postponed["metadata"]["annotations"]
+    annotations[SPENT_BUDGETS] = f"garden-trial/monthly={annotations[EXPIRATION]}"
+    annotations[REGULAR_EXPIRATION] = format_rfc3339(START + timedelta(hours=90))
+    await world.have(share, addressed("one", "one@x", quotas=["monthly"]), postponed)
+
+    assert await series(world, "project_expiration_timestamp_seconds") == [(after(announced),)]
+    assert await series(world, "shoot_next_expiration_timestamp_seconds") == [(after(announced),)]
 
 
 async def test_a_date_on_two_accounts_with_one_address_is_reported_once(world: World) -> None:
