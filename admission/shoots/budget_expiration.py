@@ -11,10 +11,11 @@ that each spent budget has set. The other saves the *regular expiration*, which 
 shoot had before any deadline. The regular expiration is restored when no deadline remains.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from datetime import datetime
 
+from admission.quota.model.views import QuotaView
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.garden.v1beta1.quotas.period import Period
@@ -49,6 +50,19 @@ def renews_before(period: Period, spent_at: datetime, deadline: datetime) -> boo
     """Returns whether a budget that is spent at `spent_at` renews in time to cancel `deadline`."""
     renewal = period.renewal(spent_at)
     return renewal is not None and renewal <= deadline
+
+
+def lasting_deadlines(annotations: Annotations, spent: Iterable[QuotaView], now: datetime) -> Deadlines:
+    """Returns those of a shoot's deadlines that will really delete it, unless something else changes.
+
+    `spent` are the quotas that apply to the shoot, and whose budget is spent for a metric that it is charged for.
+    """
+    stored = deadlines_of(annotations)
+    return {
+        quota.ref: stored[quota.ref]
+        for quota in spent
+        if quota.ref in stored and quota.budget and not renews_before(quota.budget.period, now, stored[quota.ref])
+    }
 
 
 def regular_expiration(annotations: Annotations) -> str | None:

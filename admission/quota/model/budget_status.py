@@ -81,9 +81,13 @@ def expiring_metrics(quota: QuotaView, ledger: Header, now_millis: int) -> set[s
         return set()
     if (spending := spending_of(ledger)) is None or spending.at > now_millis + MAX_CLOCK_LAG:
         return set()
-    current = spending.advanced(now_millis).for_quota(quota.uid)
+    return spent_metrics(budget, spending.advanced(now_millis).for_quota(quota.uid))
+
+
+def spent_metrics(budget: QuotaBudget, spending: Spending) -> set[str]:
+    """Returns the metrics whose budget is fully spent."""
     return {
         limit.metric
         for limit in budget.limits
-        if current.spent(budget.period, limit.metric) >= to_nano_millis(limit.nanos)
+        if spending.spent(budget.period, limit.metric) >= to_nano_millis(limit.nanos)
     }

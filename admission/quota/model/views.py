@@ -1,6 +1,6 @@
 """Decoded forms of quotas and bindings, with parsed limits, for use by quota admission."""
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from dataclasses import dataclass
 
 from admission.quota.model.usage import QuotaLimit, limits_of
@@ -71,6 +71,12 @@ class QuotaView:
     @property
     def ref(self) -> QuotaRef:
         return QuotaRef(self.namespace, self.name)
+
+    def expiring_limits(self, metrics: Container[str]) -> list[QuotaLimit[NanoHours]]:
+        """Returns the budgets that, once they are spent, delete a Shoot that is charged for `metrics`."""
+        if self.budget is None or self.budget.when_spent is not WhenSpent.EXPIRE:
+            return []
+        return [limit for limit in self.budget.limits if limit.metric in metrics]
 
     def restricts(self, metric: str) -> bool:
         """Returns whether the quota has a limit or a budget on a metric. `metric` must be a canonical name."""

@@ -15,7 +15,7 @@ from apis.garden.v1beta1.common.amounts import decimal_text, in_one_unit, is_siz
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
-from apis.garden.v1beta1.quotas.budget import budget_metrics, unit_suffix
+from apis.garden.v1beta1.quotas.budget import budget_metrics, deletion_sentence, unit_suffix
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -23,7 +23,7 @@ from apis.meta.types.quantity import Quantity, nanos_of
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.model.bindings import binding_refs
-from quotaapi.console.model.limits import AppliedLimit, applied_limits, is_shared
+from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits, expiring_budgets, is_shared
 from quotaapi.console.text.names import metric_word, quota_name_of
 
 
@@ -49,6 +49,7 @@ class Increase:
     text: str
     used: str
     other_limits: Sequence[OtherLimit]
+    is_budget: bool = False
 
     @property
     def usable(self) -> bool:
@@ -75,7 +76,7 @@ def increases(
     now = quota["status"].get("clusterLifetimeDays")
     if days and now:
         before = now - earlier.get("additionalLifetimeDays", 0)
-        other_limits = list(_shorter_lifetimes(others, before + days))
+        other_limits = [*_shorter_lifetimes(others, before + days), *_earlier_deletions([quota, *others])]
         text = f"from {before} to {before + days} ({days} more)"
         found.append(Increase("days of lifetime", text, "", other_limits))
     return found
@@ -164,7 +165,7 @@ def _increase(
     rate = " per hour" if own.metric == COST and not is_budget else ""
     sharing = ", shared by all of the quota's namespaces" if own.shared else ""
     text = f"from {old} to {new}{rate} ({added} more){sharing}"
-    return Increase(subject, text, used, [_other_limit(own, other, added_nanos) for other in others])
+    return Increase(subject, text, used, [_other_limit(own, other, added_nanos) for other in others], is_budget)
 
 
 def _other_limit(own: AppliedLimit, other: AppliedLimit, added_nanos: int) -> OtherLimit:
@@ -181,6 +182,12 @@ def _shorter_lifetimes(others: Sequence[RawAppliedQuota], days: int) -> Iterator
         if (most := quota["status"].get("clusterLifetimeDays", days)) < days:
             name = quota_name_of(quota)
             yield OtherLimit(f"The quota {name} still deletes clusters after {most} days.", enough=False)
+
+
+def _earlier_deletions(quotas: Sequence[RawAppliedQuota]) -> Iterator[OtherLimit]:
+    if names := expiring_budgets(quotas):
+        falls_short = any(budget.deletes_clusters and budget.falls_short for budget in applied_budgets(quotas))
+        yield OtherLimit(f"{deletion_sentence(names)}, whatever their age.", enough=not falls_short)
 
 
 def _nanos(terms: ReadOnlyObject, path: Sequence[str]) -> dict[str, int]:

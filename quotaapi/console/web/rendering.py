@@ -20,7 +20,7 @@ from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.garden.v1beta1.metering.cluster_reports import reports_for
 from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
 from apis.garden.v1beta1.metering.meter_status import ready_condition
-from apis.garden.v1beta1.quotas.budget import unit_suffix
+from apis.garden.v1beta1.quotas.budget import deletion_sentence, unit_suffix
 from apis.garden.v1beta1.quotas.enforcement import enforced_despite_warn
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quotarequest_conditions import outcome_of
@@ -202,6 +202,7 @@ _TEMPLATES.filters.update(
     urgency=urgency,
     usual_first=usual_first,
     when_spent=when_spent_text,
+    deletion_sentence=deletion_sentence,
     why_not_enforced=why_not_enforced,
     with_full_stop=with_full_stop,
     workloads_link=workloads_link,

@@ -112,6 +112,7 @@ async def test_a_regained_budget_that_is_spent_expires_the_clusters(api: Api) ->
         shoot = await api.get("Shoot", "garden-dev", "shoot")
         return SPENT_BUDGETS in shoot.body["metadata"].get("annotations", {})
 
-    [warning] = regained.warnings
+    naming, warning = regained.warnings
+    assert mentions(naming, "1 existing Shoot", "garden-dev/shoot", "garden-trial/q")
     assert mentions(warning, "garden-trial/q", "cpu", "budget", "will be deleted")
     await until(has_deadline)

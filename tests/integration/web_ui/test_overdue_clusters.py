@@ -116,8 +116,10 @@ def test_the_form_says_that_a_spent_budget_must_be_raised_first(site: Installati
     page = Reader(site.url, ADMIN, f"/clusters/{name}/shoot/extend")
     page.shows(WARNING, f"garden-trial/{name}", "budget", "raised")
     assert mentions(page.text(), "beyond") == (name == "expire-short")
+    assert ("Extend the cluster" in page.texts("button")) == (name == "expire-short")
 
-    page.press("Extend the cluster")
+    version = {field.get("name"): field.get("value") for field in page.select("input")}.get("version", "")
+    page.submit({"version": version, "until": (BACK + timedelta(days=7)).date().isoformat()})
 
     assert date_of(site, "shoot", name) < format_rfc3339(BACK)
     page.shows(WARNING, f"garden-trial/{name}", "budget", "raised")

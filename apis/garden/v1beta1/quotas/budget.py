@@ -5,7 +5,7 @@ multiplied by hours: `gpu: 500` is 500 GPU hours, and `memory: 100Gi` is 100 GiB
 price per hour, so its budget is an amount of money.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from enum import StrEnum
 from typing import Any, Final
 
@@ -175,6 +175,11 @@ def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
     if action_of(quota) is Action.WARN or falls_back_to_deny(quota):
         return WhenSpent.DENY
     return declared_when_spent(quota)
+
+
+def deletion_sentence(quotas: Iterable[str]) -> str:
+    """Says that the budgets of these quotas can delete clusters before their date. The sentence has no full stop."""
+    return f"Once the budget of {' or '.join(quotas)} is spent, the clusters that spend it will be deleted"
 
 
 def is_evicting(quota: ReadOnlyObject) -> bool:
