@@ -134,7 +134,7 @@ def _warnings(new: Object, old: Object | None) -> list[str]:
     return [f"{_NOTIFY_PATH}: this is not a single email address or #channel, so the project may get no alerts"]
 
 
-def _private_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
+def _common_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     yield from _repeated_quotas(new)
     yield from _long_address(new, old)
 
@@ -145,12 +145,12 @@ def _cross_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     for index, (namespace, _name) in enumerate(quotas_of(new)):
         if namespace and lender and namespace != lender:
             yield field_errors.invalid(f"quotas[{index}].namespace", namespace, detail)
-    yield from _private_rules(new, old)
+    yield from _common_rules(new, old)
 
 
 def _either_rules(new: Object, old: Object | None) -> Iterator[FieldError]:
     private = secret_of(new)[0] == own_namespace(new)
-    return _private_rules(new, old) if private else _cross_rules(new, old)
+    return _common_rules(new, old) if private else _cross_rules(new, old)
 
 
 def _lost_quotas(new: Object, old: Object) -> Iterator[FieldError]:
@@ -257,7 +257,7 @@ PRIVATE_SECRET_BINDING = _binding(
         "A PrivateSecretBinding attaches quotas to a cloud provider secret in the same namespace.", _LOCAL_SECRET
     ),
     defaults=_default_namespaces,
-    rules=_private_rules,
+    rules=_common_rules,
     # A namespace's admins own its secrets, so they may write this kind. The other kinds can bind another
     # namespace's secret, which is for that secret's owner to decide.
     writers="admin",
