@@ -8,6 +8,7 @@ only the coming days are reported, and each namespace has a maximum.
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from heapq import nsmallest
+from typing import Final
 
 from prometheus_client import Metric
 
@@ -19,14 +20,14 @@ from apis.meta.storage.record import Record
 from apis.meta.unstructured import is_terminating
 
 type Times = Mapping[str, Sequence[float]]
-"""Unix times at which Shoots will be deleted, by the key of their binding."""
+"""Unix times at which Shoots will be deleted, by the key of their binding. Each binding has at least one."""
 
 type _Series = dict[tuple[str, ...], float]
 
-MAX_ENDS = 50
+MAX_ENDS: Final = 50
 """The maximum number of a namespace's expirations that are reported, and of its predictions."""
 
-_HORIZON = timedelta(days=4)
+_HORIZON: Final = timedelta(days=4)
 """An alert starts three days ahead. If it is about a prediction, it lasts until that is four days away."""
 
 _INFO = metrics.sampled(
@@ -54,6 +55,7 @@ def addresses_of(bindings: Iterable[Record]) -> dict[str, str]:
 
     A binding that a project can write itself comes after a sponsor's, and one that has ended after its successor.
     """
+    # Searching the bytes saves decoding the bindings that have no address.
     marker = NOTIFY.encode()
     found = []
     for record in (record for record in bindings if marker in record.body):

@@ -7,7 +7,7 @@ predicts its own namespaces' budgets. The alerts take all their predictions from
 A report never uses a survey that is about another budget, such as the one before a raise. It makes a new one instead.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -50,7 +50,10 @@ async def keep_surveying(sources: ReportSources, clock: Clock) -> None:
 
 
 async def survey_unless_known(sources: ReportSources, total: Record, now: datetime) -> bool:
-    """Makes a new survey unless the last one will do for a total. Returns whether it did. Raises Unavailable."""
+    """Makes a new survey unless the last one will do for a total. Returns whether it did. Raises Unavailable.
+
+    It waits for a survey that is under way. The API request's timeout bounds that wait.
+    """
     if _is_known(sources, total, now):
         return False
     async with sources.survey.lock:
@@ -74,6 +77,7 @@ def _terms(sources: ReportSources, total: Record) -> object:
 
 
 async def _survey(sources: ReportSources, now: datetime) -> None:
+    """Replaces the fields of `sources.survey`. The caller holds its lock."""
     reader = PredictionReader(sources, now)
     totals: dict[str, tuple[Record, list[RunningBudget]]] = {}
     shoots: list[tuple[RunningShoot, Sequence[RunningBudget]]] = []
@@ -89,12 +93,9 @@ async def _survey(sources: ReportSources, now: datetime) -> None:
             budgets[quota.key] = totals[quota.key][1]
         shoots += reader.with_budgets(of_namespace, budgets)
     await predict(shoots, now, sources.lifetime_grace)
+    predicted = await _predicted_times(shoot for shoot, _ in shoots)
 
-    predicted: dict[str, list[float]] = {}
-    for shoot, _ in shoots:
-        if shoot.end and shoot.end.reason is EndReason.BUDGET_RUNNING_OUT:
-            predicted.setdefault(shoot.binding_key, []).append(shoot.end.time.timestamp())
-        await pause()
+    # Reports read these fields without the lock, so nothing may be awaited between them.
     last = sources.survey
     last.time = now
     last.object_count = reader.object_count
@@ -103,6 +104,16 @@ async def _survey(sources: ReportSources, now: datetime) -> None:
         key: [deadline for budget in budgets for deadline in budget.deadlines] for key, (_, budgets) in totals.items()
     }
     last.predicted = predicted
+
+
+async def _predicted_times(shoots: Iterable[RunningShoot]) -> dict[str, list[float]]:
+    """Returns the Unix times at which budgets are predicted to delete Shoots, by the key of their binding."""
+    times: dict[str, list[float]] = {}
+    for shoot in shoots:
+        if shoot.end and shoot.end.reason is EndReason.BUDGET_RUNNING_OUT:
+            times.setdefault(shoot.binding_key, []).append(shoot.end.time.timestamp())
+        await pause()
+    return times
 
 
 async def _namespaces(sources: ReportSources, reader: PredictionReader) -> list[str]:
