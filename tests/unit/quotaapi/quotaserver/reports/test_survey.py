@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from datetime import timedelta
 
 import pytest
@@ -10,7 +11,7 @@ from apis.garden.storage_keys import object_key
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.quotaserver.reports import survey
 from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
-from tests.helpers.objects.builders import a_binding, a_priced_profile, a_shoot
+from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot
 
 HOUR = timedelta(hours=1)
 
@@ -39,11 +40,17 @@ async def hours_left(trial: Trial) -> float:
     return (parse_rfc3339(row["object"]["end"]["time"]) - trial.world.now) / HOUR
 
 
-async def in_the_background(trial: Trial, seconds: float) -> None:
-    surveying = asyncio.ensure_future(survey.keep_surveying(trial.world.registry.sources, lambda: trial.world.now))
-    await trial.report(asyncio.sleep(seconds))
-    assert surveying.cancel()
-    await asyncio.wait([surveying])
+@asynccontextmanager
+async def surveying(trial: Trial) -> AsyncIterator[None]:
+    """Runs the surveys in the background, and waits for the first. The trial's timers only pretend to sleep."""
+    task = asyncio.ensure_future(survey.keep_surveying(trial.world.registry.sources, lambda: trial.world.now))
+    try:
+        await trial.report(asyncio.sleep(1))
+        yield
+        assert not task.done()
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
 
 
 async def test_a_report_does_not_read_other_projects_clusters_but_the_background_does(trial: Trial) -> None:
@@ -51,8 +58,18 @@ async def test_a_report_does_not_read_other_projects_clusters_but_the_background
     await trial.world.delete("shoots", "other", "shoot")
 
     assert await hours_left(trial) == 50 + 24
-    await in_the_background(trial, 1)
-    assert await hours_left(trial) == 100 + 24
+    async with surveying(trial):
+        assert await hours_left(trial) == 100 + 24
+
+
+async def test_the_survey_is_repeated_within_a_minute(trial: Trial) -> None:
+    async with surveying(trial):
+        await trial.world.delete("shoots", "other", "shoot")
+        assert await hours_left(trial) == 50 + 24
+
+        await trial.report(asyncio.sleep(60))
+
+        assert await hours_left(trial) == 100 + 24
 
 
 async def test_in_a_small_program_a_report_is_never_behind(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -81,6 +98,18 @@ async def test_a_raise_counts_at_once(trial: Trial) -> None:
     assert await hours_left(trial) == 100 + 24
 
 
+async def test_a_grant_counts_at_once(trial: Trial) -> None:
+    """A request can't raise an account's total, so this uses a department's, which selects the first project."""
+    department = a_quota(name="department", scope="shared", selects={"team": "dev"})
+    department["spec"]["budget"] = {"metrics": {"cost": "20"}, "period": "Once", "whenSpent": "Expire"}
+    await trial.world.have(department)
+    assert await hours_left(trial) == 20 + 24
+
+    await trial.approve(a_request(quota="department", budget={"cost": "20"}))
+
+    assert await hours_left(trial) == 40 + 24
+
+
 async def test_a_credit_counts_at_once(trial: Trial) -> None:
     trial.world.wait(hours=10)
     assert await hours_left(trial) == 40 + 24
@@ -94,9 +123,9 @@ async def test_a_credit_counts_at_once(trial: Trial) -> None:
 async def test_the_alerts_get_each_bindings_predictions(trial: Trial, when_spent: str, projects: list[str]) -> None:
     await set_budget(trial, 100, when_spent)
 
-    await in_the_background(trial, 1)
+    async with surveying(trial):
+        found = trial.world.registry.sources.survey
 
-    found = trial.world.registry.sources.survey
     deadline = (trial.world.now + (50 + 24) * HOUR).timestamp()
     assert found.predicted == {object_key("crosssecretbindings", name, "binding"): [deadline] for name in projects}
     assert found.object_count == len(projects)
