@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, time, timedelta
 from pathlib import Path
 from uuid import uuid4
 
@@ -304,3 +304,30 @@ def test_more_budget_lifts_the_deadline_after_access_has_ended(project: Project,
         assert mentions(text, "has ended", "deadline")
         assert not mentions(text, "only helps")
     wait_until(lambda: project.annotations()[EXPIRATION] == project.time(14))
+
+
+@pytest.mark.parametrize("metric", ["cost", "gpu"])
+def test_a_member_is_not_sent_to_an_owner_whom_a_spent_budget_stops_too(project: Project, metric: str) -> None:
+    project.spend(when_spent="Deny", metric=metric)
+
+    text = project.page(project.member, "/extend").text()
+
+    assert mentions(text, "owner can")
+    assert mentions(text, f"budget of {project.share}", "raised") == (metric == "cost")
+
+
+@pytest.mark.parametrize("days", [None, 11, 90])
+def test_a_deadline_that_a_renewal_lifts_is_not_given_as_a_date(project: Project, days: int | None) -> None:
+    """On the day after the renewal, either the lifetime of 11 days ends, or the budget's next grace period does."""
+    renewal = datetime.combine((project.start.replace(day=1) + timedelta(63)).replace(day=1), time(), UTC)
+    project.start = renewal - timedelta(10)
+    project.clock.set(project.start)
+    project.spend(days=days)
+    patch = {"spec": {"budget": {"period": "Month"}}}
+    project.site.api("PATCH", f"namespaces/garden-trial/quotas/{project.name}", patch).raise_for_status()
+    postponed = renewal + timedelta(hours=1, minutes=23)
+    project.call("PATCH", "shoots/shoot", {"metadata": {"annotations": {EXPIRATION: format_rfc3339(postponed)}}})
+
+    for text in (project.page(user, action).text() for user in (project.member, ADMIN) for action in ("", "/extend")):
+        assert not mentions(text, "01:23")
+        assert mentions(text, f"{renewal + timedelta(1):%F}")
