@@ -306,6 +306,29 @@ def test_more_budget_lifts_the_deadline_after_access_has_ended(project: Project,
     wait_until(lambda: project.annotations()[EXPIRATION] == project.time(14))
 
 
+@pytest.mark.parametrize("selects", [True, False])
+def test_a_wider_parent_names_the_clusters_that_come_under_a_descendants_budget(project: Project, selects) -> None:
+    project.begin(None)
+    name = f"all-{project.name}"
+    division = f"division-{project.name}"
+    labels = {"team": project.name}
+    project.site.cluster.add_namespace(division)
+    company = a_quota(name=name, scope="shared", selects={"team": "nobody"})
+    department = a_quota(
+        namespace=division, scope="shared", selects=labels if selects else {"a": "b"}, parent=f"garden-trial/{name}"
+    )
+    team = a_quota(namespace=project.name, scope="shared", selects={}, parent=f"{division}/quota")
+    team["spec"]["budget"] = a_budget("48")
+    project.site.have(company, department, team)
+    wider = {"spec": {"namespaceSelector": {"matchLabels": labels}}}
+
+    answer = project.site.api("PATCH", f"namespaces/garden-trial/quotas/{name}?dryRun=All", wider)
+
+    assert answer.ok, answer.text
+    warning = answer.headers.get("Warning", "")
+    assert mentions(warning, f"{project.name}/shoot", LATEST, f"budget of {project.name}/quota") == selects
+
+
 @pytest.mark.parametrize("metric", ["cost", "gpu"])
 def test_a_member_is_not_sent_to_an_owner_whom_a_spent_budget_stops_too(project: Project, metric: str) -> None:
     project.spend(when_spent="Deny", metric=metric)
