@@ -40,20 +40,22 @@ def server(clock: SetClock, tmp_path_factory: pytest.TempPathFactory) -> Iterato
 
 @pytest.fixture(scope="module")
 def saved(server: ServerProcess, clock: SetClock) -> Object:
-    """A copy without a resourceVersion. The Shoot has since been extended, and the copy's date has passed."""
+    """A copy as `kubectl get` prints it. The Shoot has since been extended, and the copy's date has passed."""
     have(server.request, a_profile(), a_quota(days=14), a_binding(quotas=["quota"]), a_shoot())
     copy: Object = server.request("GET", SHOOT).json()
     extended = copy | {"metadata": copy["metadata"] | {"annotations": {EXPIRATION: format_rfc3339(EXTENDED)}}}
     server.request("PUT", SHOOT, extended).raise_for_status()
     clock.set(NOW + timedelta(days=15))
-    del copy["metadata"]["resourceVersion"], copy["metadata"]["managedFields"]
+    del copy["metadata"]["managedFields"]
     return copy
 
 
 @pytest.fixture
 def user(server: ServerProcess, saved: Object, tmp_path: Path) -> Workplace:
     place = Workplace(tmp_path, server.data_dir / "admin.kubeconfig", "garden-dev")
-    place.write("saved.yaml", saved)
+    place.write("outdated.yaml", saved)
+    metadata = {name: value for name, value in saved["metadata"].items() if name != "resourceVersion"}
+    place.write("saved.yaml", saved | {"metadata": metadata})
     return place
 
 
@@ -62,6 +64,8 @@ def user(server: ServerProcess, saved: Object, tmp_path: Path) -> Workplace:
     [
         "apply -f saved.yaml",
         "apply --force -f saved.yaml",
+        "apply -f outdated.yaml",
+        "apply --force -f outdated.yaml",
         "apply --server-side --force-conflicts -f saved.yaml",
         "replace -f saved.yaml",
         "patch shoot shoot --patch-file saved.yaml",
@@ -75,6 +79,20 @@ def test_a_date_that_has_passed_is_refused(server: ServerProcess, saved: Object,
     assert (shoot["metadata"]["uid"], expiration_of(shoot)) == (saved["metadata"]["uid"], EXTENDED)
     assert mentions(told, "Forbidden", OLD_DATE)
     assert path_of(EXPIRATION) in told
+
+
+@pytest.mark.parametrize("date", [format_rfc3339(EXTENDED + timedelta(days=1)), "no date", None])
+def test_any_other_outdated_patch_is_a_conflict(saved: Object, user: Workplace, date: str | None) -> None:
+    metadata = {"resourceVersion": saved["metadata"]["resourceVersion"], "annotations": {EXPIRATION: date}}
+    user.write("patch.yaml", {"metadata": metadata})
+
+    told = user.run("kubectl -n garden-dev patch shoot shoot --type=merge --patch-file patch.yaml", status=1)
+
+    assert "Conflict" in told
+
+
+def test_an_outdated_replacement_is_a_conflict_so_that_a_provisioner_retries(user: Workplace) -> None:
+    assert "Conflict" in user.run("kubectl replace -f outdated.yaml", status=1)
 
 
 def test_an_update_of_the_status_ignores_the_date(server: ServerProcess, user: Workplace) -> None:
