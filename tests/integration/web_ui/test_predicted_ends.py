@@ -66,6 +66,12 @@ def test_the_sponsor_sees_it_in_the_quota(site: Installation, capsys) -> None:
     assert mentions(capsys.readouterr().out, "When spent", "tight/shoot", "2026-03-05", *REASON)
 
 
+def test_a_budget_that_deletes_clusters_does_not_call_a_whole_month_its_forecast(site: Installation) -> None:
+    page = Reader(site.url, site.user("edit@tight"), "/namespaces/tight")
+
+    page.shows(".budget li", "If no cluster ends", f"{29 * 24}", "by the end of the month")
+
+
 def test_scripts_get_the_earlier_time_and_its_reason(site: Installation, capsys) -> None:
     assert site.plugin(ADMIN, "expiring", "-A", "--days", "7", "-o", "json", now=NOW) == 0
 
@@ -167,3 +173,19 @@ def test_the_cluster_is_deleted_as_predicted_and_the_bill_meets_the_forecast(tmp
 
     assert predicted == NOW + timedelta(hours=64)
     assert Decimal(billed) == Decimal(forecast) == 64
+
+
+def test_the_notice_about_a_spent_budget_says_that_it_deletes_clusters(tmp_path: Path) -> None:
+    clock = SetClock(tmp_path / "clock", NOW)
+    with installed(tmp_path, program=clock.program()) as site:
+        site.have(a_priced_profile(small="1", gp2="0"))
+        start_project(site, "tight", left=2, days=28)
+        start_project(site, "kept", left=2, days=28, when_spent="Deny")
+        clock.set(NOW + timedelta(hours=3))
+
+        def notice(namespace: str) -> str:
+            return " ".join(Reader(site.url, ADMIN, f"/namespaces/{namespace}").texts(".notice.over"))
+
+        assert mentions(notice("tight"), "is spent", "will be deleted")
+        assert mentions(notice("kept"), "is spent")
+        assert not mentions(notice("kept"), "deleted")
