@@ -32,7 +32,7 @@ _STORED_DATES_BYTES: Final = 800
 class PredictionReader:
     """Reads for one report or one survey. It looks at each binding only once.
 
-    `object_count` is the number of Shoots, and of claims inside them, that `shoots` has read.
+    `object_count` is the number of bindings, Shoots and claims inside them that it has read.
     """
 
     def __init__(self, sources: ReportSources, now: datetime) -> None:
@@ -59,6 +59,7 @@ class PredictionReader:
     def expiring_quotas(self, binding_key: str) -> Sequence[Record]:
         """Returns the quotas whose budgets can delete a binding's Shoots."""
         if binding_key not in self._expiring:
+            self.object_count += 1
             budgets = ((record, self._sources.views.quota(record).budget) for record in self._quotas(binding_key))
             self._expiring[binding_key] = [
                 record for record, budget in budgets if budget and budget.when_spent is WhenSpent.EXPIRE

@@ -26,8 +26,8 @@ from quotaapi.quotaserver.reports.sources import ReportSources
 PAUSE_SECONDS: Final = 50.0
 """Together with the survey itself, this keeps its results less than a minute old."""
 
-FEW_OBJECTS: Final = 100
-"""A survey of this many Shoots and claims only takes a few milliseconds, so each report makes its own."""
+FEW_OBJECTS: Final = 200
+"""A survey of this many bindings, Shoots and claims only takes a few milliseconds, so each report makes its own."""
 
 _MAX_AGE: Final = timedelta(minutes=2)
 """A survey only gets older than this if the clock has jumped, or the server is overloaded."""

@@ -73,7 +73,7 @@ async def test_the_survey_is_repeated_within_a_minute(trial: Trial) -> None:
 
 
 async def test_in_a_small_program_a_report_is_never_behind(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survey, "FEW_OBJECTS", 2)
+    monkeypatch.setattr(survey, "FEW_OBJECTS", 4)
     assert await hours_left(trial) == 50 + 24
 
     await trial.world.delete("shoots", "other", "shoot")
@@ -128,4 +128,4 @@ async def test_the_alerts_get_each_bindings_predictions(trial: Trial, when_spent
 
     deadline = (trial.world.now + (50 + 24) * HOUR).timestamp()
     assert found.predicted == {object_key("crosssecretbindings", name, "binding"): [deadline] for name in projects}
-    assert found.object_count == len(projects)
+    assert found.object_count == 2 + len(projects)  # It reads both bindings, but only the Shoots under a budget.
