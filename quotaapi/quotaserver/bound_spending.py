@@ -29,20 +29,23 @@ async def read_bound_spending(backend: Backend, namespace: str, month: date) -> 
 
 
 async def read_month_corrections(backend: Backend, namespace: str, month: date) -> list[Record]:
-    """Returns the Corrections for a namespace's whole month, but not those for its days. Raises storage errors.
+    """Returns the Corrections for a namespace's month and for its days. Raises storage errors.
 
+    It returns none if all are credits for single days, because the recorded days have the owners of those.
     They come from etcd, because the watch cache may still lack one that has just been created.
     """
     when = f"{month:%Y-%m}"
     key = corrected_key(month, namespace)
     revision, snapshots = await backend.read([key])
     # Without this shortcut, a script that credits every namespace would take quadratic time.
-    if when not in CorrectedMonth.of_record(snapshots[key].record).sums.get(namespace, {}):
+    sums = CorrectedMonth.of_record(snapshots[key].record).sums
+    amounts = (amount for by_date in sums.values() for spent in by_date.values() for amount in spent.values())
+    if when not in sums.get(namespace, {}) and max(amounts, default=0) <= 0:
         return []
     found: list[Record] = []
     async for page in read_pages(backend, resource_prefix(CORRECTION.plural), revision=revision):
         for record in page:
             spec = record.object()["spec"]
-            if (spec["namespace"], spec["date"]) == (namespace, when):
+            if spec["namespace"] == namespace and spec["date"].startswith(when):
                 found.append(record)
     return found

@@ -174,15 +174,15 @@ class QuotaSimulator:
             within = f"/{write.attributes.obj['spec']['namespace']}/"
             prefixes = (DAYS, IDLE_SPENDING, resource_prefix("quotausages"))
             bound = [record for key, record in self.records.items() if key.startswith(prefixes) and within in key]
-            subject = itemgetter("namespace", "date")
-            namespace, when = subject(write.attributes.obj["spec"])
+            namespace, when = itemgetter("namespace", "date")(write.attributes.obj["spec"])
             corrections = (
                 record for key, record in self.records.items() if key.startswith(resource_prefix("corrections"))
             )
             earlier = [
                 record
                 for record in corrections
-                if subject(record.object()["spec"]) == (namespace, when[: len("YYYY-MM")])
+                if (spec := record.object()["spec"])["namespace"] == namespace
+                and spec["date"].startswith(when[: len("YYYY-MM")])
             ]
             change.use(bound, earlier, millis_of(self.now))
         return change
