@@ -1,4 +1,4 @@
-"""Warns about side effects of deleting or editing a quota: its children stop applying, or its budget is lost.
+"""Warns about what deleting or editing a quota does to its children, budget and pending requests.
 
 Deployment tools delete objects in any order, so none of these requests is refused. A dry run gets the same
 warnings.
@@ -8,12 +8,15 @@ from collections.abc import Sequence
 from typing import Final
 
 from admission.attributes import Attributes, CreateAttributes
+from admission.cluster_lookups import Rights
 from admission.plugins.lookups import QuotaTree
 from admission.quota.model.views import QuotaView, budget_of
 from admission.quota.write_rules.protection import describe_users
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
+from apis.garden.v1beta1.register import QUOTA_REQUEST, REQUESTS_OF_QUOTA
+from apis.group import GROUP
 from apis.meta.abridging import some_of
 from apis.meta.resource import Resource
 from apis.meta.unstructured import is_terminating
@@ -25,11 +28,12 @@ _MAX_NAMED_METRICS: Final = 10
 class QuotaRemovalWarnings:
     """Warns about the consequences of removing a quota or its budget.
 
-    Deleting a quota only causes a warning if the quota has children or a budget.
+    Deleting a quota only causes a warning if the quota has children, a budget or pending requests.
     """
 
-    def __init__(self, tree: QuotaTree) -> None:
+    def __init__(self, tree: QuotaTree, rights: Rights) -> None:
         self._tree = tree
+        self._rights = rights
 
     def handles(self, resource: Resource, operation: str) -> bool:
         return resource is QUOTA and operation != CreateAttributes.operation
@@ -46,6 +50,19 @@ class QuotaRemovalWarnings:
                 attributes.warnings.append(_children_warning(name, children))
         if metrics := _removed_budgets(old, attributes.obj):
             attributes.warnings.append(_budget_warning(name, metrics, is_deleted=is_deleted))
+        if is_deleted and (pending := await self._tree.pending_requests(QuotaRef.to(old))):
+            names = sorted(pending) if await self._may_see_requests(attributes) else []
+            attributes.warnings.append(
+                f"quota {name} has {describe_users(len(pending), 'pending request', names)}. "
+                "A request can't be approved once its quota is deleted, so deny it or have it withdrawn"
+            )
+
+    async def _may_see_requests(self, attributes: Attributes) -> bool:
+        user = attributes.user
+        of_quota = f"{QUOTA.plural}/{REQUESTS_OF_QUOTA.name}"
+        if await self._rights.may(user, "get", GROUP, of_quota, attributes.namespace, attributes.name):
+            return True
+        return await self._rights.may(user, "list", GROUP, QUOTA_REQUEST.plural, "", "")
 
 
 def _removed_budgets(old: Object, new: Object | None) -> list[str]:

@@ -9,7 +9,7 @@ run.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from apis.garden.v1beta1.common.amounts import decimal_text, in_one_unit, is_size, parsed_nanos, readable
 from apis.garden.v1beta1.common.fields import quota_of
@@ -20,6 +20,7 @@ from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.types.units import NanoHours
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.model.bindings import binding_refs
@@ -42,7 +43,8 @@ class OtherLimit:
 class Increase:
     """The effect of a grant on one limit, budget or cluster lifetime.
 
-    An example of `text` is "from 12 to 20 (8 more)".
+    An example of `text` is "from 12 to 20 (8 more)". `shortfall` is a sentence if the raised budget is still spent,
+    or the raised limit is still exceeded.
     """
 
     subject: str
@@ -50,11 +52,12 @@ class Increase:
     used: str
     other_limits: Sequence[OtherLimit]
     is_budget: bool = False
+    shortfall: str = ""
 
     @property
     def usable(self) -> bool:
-        """Reports whether the namespace could use all of the raised limit today, without another quota refusing it."""
-        return all(other.enough for other in self.other_limits)
+        """Reports whether the namespace could use all of the raised limit today, without any quota refusing it."""
+        return not self.shortfall and all(other.enough for other in self.other_limits)
 
 
 def increases(
@@ -165,7 +168,22 @@ def _increase(
     rate = " per hour" if own.metric == COST and not is_budget else ""
     sharing = ", shared by all of the quota's namespaces" if own.shared else ""
     text = f"from {old} to {new}{rate} ({added} more){sharing}"
-    return Increase(subject, text, used, [_other_limit(own, other, added_nanos) for other in others], is_budget)
+    other_limits = [_other_limit(own, other, added_nanos) for other in others]
+    shortfall = _still_spent(own, after) if is_budget else _still_exceeded(own, after)
+    return Increase(subject, text, used, other_limits, is_budget, shortfall)
+
+
+def _still_spent(own: AppliedLimit, after: Quantity) -> str:
+    (budget,) = (budget for budget in applied_budgets([own.quota]) if budget.name == own.name)
+    raised = replace(budget, use=replace(budget.use, hard=NanoHours(after.nanos)))
+    if not raised.use.is_exhausted:
+        return ""
+    return f"With the grant, the {metric_noun(own.name, before='budget')} is still spent. {raised.forecast}."
+
+
+def _still_exceeded(own: AppliedLimit, after: Quantity) -> str:
+    raised = replace(own, limit=after)
+    return f"With the grant, the limit is still exceeded. {raised.summary}." if raised.level == "over" else ""
 
 
 def _other_limit(own: AppliedLimit, other: AppliedLimit, added_nanos: int) -> OtherLimit:

@@ -219,3 +219,51 @@ def test_a_grant_is_not_taken_back_if_that_has_a_new_effect(site, home, granted,
     page.shows(WARNING if form else EFFECT, "Shoots will be deleted")
     page.press(button)
     assert [request["status"]["phase"] for request in items(site, granted, "quotarequests")] != ["Granted"]
+
+
+def test_denying_again_keeps_the_message_and_approving_drops_it(site, pending) -> None:
+    decide(site, pending, "Deny", message=MESSAGE)
+
+    Reader(site.url, ADMIN, f"/requests/{pending}/more").press("Deny")
+    assert status(site, pending).get("message") == MESSAGE
+
+    page = Reader(site.url, ADMIN, f"/requests/{pending}/more")
+    page.press("Approve")
+    assert (status(site, pending)["phase"], status(site, pending).get("message")) == ("Granted", None)
+
+
+@pytest.mark.parametrize(("flags", "stored"), [((), MESSAGE), (("--message=",), None), (("--message=No",), "No")])
+def test_deny_keeps_the_message_of_an_earlier_denial(site, pending, flags, stored) -> None:
+    decide(site, pending, "Deny", message=MESSAGE)
+
+    assert site.plugin(ADMIN, "deny", f"{pending}/more", *flags) == 0
+
+    assert status(site, pending).get("message") == stored
+
+
+def test_a_revoked_request_shows_what_had_been_granted(site, granted, capsys) -> None:
+    member = site.user(f"edit@{granted}")
+    for _ in range(2):
+        decide(site, granted, "Deny")
+
+        assert mentions(Reader(site.url, member, f"/requests/{granted}/more").text(), "4 more CPUs")
+        assert mentions(Reader(site.url, member, f"/requests?namespace={granted}").text(), "4 more CPUs")
+        assert site.plugin(member, "requests", home=granted) == 0
+        assert mentions(capsys.readouterr().out, "cpu: 4", "revoked")
+        assert (status(site, granted).get("granted"), status(site, granted)["endedGrant"]) == (None, GRANTED)
+
+    decide(site, granted, "Grant")
+    assert "endedGrant" not in status(site, granted)
+
+
+def test_the_picker_and_the_server_agree_on_a_grants_last_day(site, home, namespace) -> None:
+    ask(site, namespace, home, metrics={"cpu": "8"}, expirationTime=END)
+    decide(site, namespace, "Grant", expirationTime="2099-03-01T00:00:00Z")
+    page = Reader(site.url, ADMIN, f"/requests/{namespace}/more")
+
+    page.fill({"Last day": END[:10]})
+    assert page.control("Last day").get("max") == END[:10]
+    page.press("Approve")
+    page.press("Confirm")
+
+    assert status(site, namespace)["granted"]["expirationTime"] == END

@@ -354,3 +354,31 @@ def test_a_deadline_that_a_renewal_lifts_is_not_given_as_a_date(project: Project
     for text in (project.page(user, action).text() for user in (project.member, ADMIN) for action in ("", "/extend")):
         assert not mentions(text, "01:23")
         assert mentions(text, f"{renewal + timedelta(1):%F}")
+
+
+@pytest.mark.parametrize(("amount", "is_spent"), [("100", True), ("154", True), ("155", False)])
+def test_a_grant_that_leaves_the_budget_spent_says_so(project: Project, capsys, amount: str, is_spent: bool) -> None:
+    project.begin(a_budget("46", when_spent="Deny"))
+    project.clock.set(project.start + timedelta(hours=200))
+    project.site.have(a_request(namespace=project.name, quota=project.name, budget={"cost": "500"}))
+    page = Reader(project.site.url, ADMIN, f"/requests/{project.name}/request")
+    assert page.select(".increase.ok")
+
+    page.fill({"Cost budget": amount})
+    page.press("Approve")
+
+    if is_spent:
+        page.shows(EFFECT, "still spent")
+        page.press("Confirm")
+        page.shows(".increase.over", "still spent", *["54.00"] * (amount == "100"))
+    assert bool(page.select(".increase.ok")) is not is_spent
+    assert mentions(project.run(capsys, ADMIN, "approve", "request", "--yes"), "still spent") == is_spent
+
+
+def test_a_grant_that_leaves_a_limit_exceeded_says_so(project: Project) -> None:
+    project.begin(None)
+    lower = {"spec": {"metrics": {"cpu": "0"}}}
+    project.site.api("PATCH", f"namespaces/garden-trial/quotas/{project.name}", lower).raise_for_status()
+    project.site.have(a_request(namespace=project.name, quota=project.name, metrics={"cpu": "1"}))
+
+    Reader(project.site.url, ADMIN, f"/requests/{project.name}/request").shows(".increase.over", "still", "limit")

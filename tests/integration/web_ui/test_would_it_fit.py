@@ -362,6 +362,42 @@ def test_a_pending_request_is_not_offered_again(site, team: Team) -> None:
         page.shows(".card", request["metadata"]["name"], "pending")
 
 
+def test_a_request_only_asks_for_what_the_pending_ones_leave_missing(site, team: Team) -> None:
+    team.limit({GPU: "0", CPU: "10"})
+    team.check({GPU: "4", CPU: "1"}).press(SEND)
+
+    more_gpus, more_cpus = (team.check(amounts) for amounts in ({GPU: "6", CPU: "1"}, {GPU: "4", CPU: "13"}))
+
+    assert more_gpus.control("More GPUs").get("value") == "2"
+    more_gpus.shows("form h2", "2 more GPUs")
+    assert [label for label in more_cpus.texts("label") if label.startswith("More")] == ["More CPUs"]
+    more_gpus.press(SEND)
+    more_cpus.press(SEND)
+    team.grant_all()
+    assert items(site, team.name, "appliedquotas")[0]["status"]["hard"] == {GPU: "6", CPU: "13"}
+
+
+def test_a_pending_request_for_another_metric_is_not_mentioned(team: Team) -> None:
+    team.limit({GPU: "0", CPU: "10"})
+    team.check({GPU: "4", CPU: "1"}).press(SEND)
+
+    page = team.check({CPU: "13"})
+
+    assert page.control("More CPUs").get("value") == "3"
+    assert not mentions(page.text(), "pending")
+
+
+def test_a_request_that_is_being_deleted_does_not_count_as_pending(site, team: Team) -> None:
+    team.limit({CPU: "10"})
+    team.check({CPU: "12"}).press(SEND)
+    (request,) = items(site, team.name, "quotarequests")
+    path = f"namespaces/{team.name}/quotarequests/{request['metadata']['name']}"
+    site.api("PATCH", path, {"metadata": {"finalizers": ["example.com/keep"]}}).raise_for_status()
+    site.api("DELETE", path).raise_for_status()
+
+    assert team.check({CPU: "12"}).control("More CPUs").get("value") == "2"
+
+
 def test_the_missing_memory_is_requested_in_a_readable_unit(team: Team) -> None:
     team.limit({MEMORY: "1G"})
 

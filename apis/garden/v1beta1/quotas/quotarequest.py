@@ -85,6 +85,10 @@ _STATUS = Struct(
         "granted": Struct(
             doc="The granted amounts, which are never more than was requested.", fields=_amounts("granted")
         ),
+        "endedGrant": Struct(
+            doc="What had been granted, if the grant was revoked or has expired. It no longer raises anything.",
+            fields=_amounts("granted"),
+        ),
         "decidedBy": String(doc="The name of the user who decided."),
         "decisionTime": String(doc="The time of the decision.", format=Format.DATE_TIME),
         "message": String(doc="An explanation of the decision.", max_length=4096),
@@ -100,7 +104,13 @@ def expired_status(status: Object, now: datetime, why: str = "") -> Object:
     """Returns the new status for a pending or granted QuotaRequest that has expired. `why` explains an early end."""
     message = "The grant has ended" if "granted" in status else "The request expired before it was approved or denied"
     kept = {name: value for name, value in status.items() if name != "granted"}
-    return kept | phase_fields(status, EXPIRED, why or message, format_rfc3339(now))
+    return kept | ended_grant(status) | phase_fields(status, EXPIRED, why or message, format_rfc3339(now))
+
+
+def ended_grant(status: ReadOnlyObject) -> Object:
+    """Returns the field `endedGrant` for a QuotaRequest that had this status, and is now denied or expired."""
+    terms = status.get("granted") or status.get("endedGrant")
+    return {"endedGrant": terms} if terms else {}
 
 
 def raises_nothing(terms: Mapping[str, Any]) -> bool:

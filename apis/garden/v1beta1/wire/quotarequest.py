@@ -30,6 +30,7 @@ class RawQuotaRequestStatus(TypedDict, total=False):
     conditions: list[RawCondition]
     requestedBy: str
     granted: RawGrant
+    endedGrant: RawGrant
     decidedBy: str
     decisionTime: str
     message: str

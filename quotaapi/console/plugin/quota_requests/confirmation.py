@@ -32,6 +32,7 @@ async def confirm(
     fields = [*request_row(request, currency).items(), ("To grant", terms_words(terms, currency))]
     for effect in increases(request, terms, quotas.applied, quotas.unapplied):
         fields.append(("Effect", f"{effect.subject}: {effect.text}"))
+        fields += [("Warning", effect.shortfall)] if effect.shortfall else []
         fields += [("" if other.enough else "Warning", other.text) for other in effect.other_limits]
     fields += [("Warning", warning) for warning in warnings]
     View(Console(stderr=True)).fields([*fields, ("Note", quotas.caveat)])

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.budget import limited_metrics
+from apis.garden.v1beta1.quotas.quotarequest_conditions import DENIED
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from quotaapi.console.plugin.output.view import Row, View
 from quotaapi.console.plugin.session import Session
@@ -20,12 +21,19 @@ def request_row(request: RawQuotaRequest, currency: str) -> Row:
         "Quota": quota_name_of(request),
         "Requested": terms_words(request["spec"], currency),
         "Phase": request["status"]["phase"],
-        "Granted": terms_words(request["status"].get("granted", {}), currency),
+        "Granted": _granted(request, currency),
         "Decided by": request["status"].get("decidedBy", ""),
         "Requested by": request["status"].get("requestedBy", ""),
         "Reason": request["spec"]["reason"],
         "Message": request["status"].get("message", ""),
     }
+
+
+def _granted(request: RawQuotaRequest, currency: str) -> str:
+    status = request["status"]
+    if "endedGrant" in status:
+        return f"{terms_words(status['endedGrant'], currency)} ({'revoked' if status['phase'] == DENIED else 'ended'})"
+    return terms_words(status.get("granted", {}), currency)
 
 
 def print_requests(view: View, requests: Sequence[RawQuotaRequest], currency: str) -> None:

@@ -36,8 +36,13 @@ def _terms(terms: ReadOnlyObject, currency: str) -> str:
 
 def _decision(request: RawQuotaRequest, currency: str) -> Cell:
     phase = request["status"]["phase"]
-    granted = request["status"].get("granted", {})
-    return Cell(outcome_of(request["status"]), note=_terms(granted, currency), level=_PHASE_LEVELS.get(phase, ""))
+    ended = request["status"].get("endedGrant")
+    note = f"Had been granted {_terms(ended, currency)}" if ended else _granted(request, currency)
+    return Cell(outcome_of(request["status"]), note=note, level=_PHASE_LEVELS.get(phase, ""))
+
+
+def _granted(request: RawQuotaRequest, currency: str) -> str:
+    return _terms(request["status"].get("granted", {}), currency)
 
 
 def _binding_name(binding: Object) -> Cell:
@@ -78,7 +83,7 @@ def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
         ),
         TableColumn("reason", "Team's reason", lambda request: Cell(request["spec"]["reason"]), "prose"),
         TableColumn("phase", "Decision", lambda request: _decision(request, currency)),
-        TableColumn("granted", "Granted", lambda request: Cell(_decision(request, currency).note), shown=False),
+        TableColumn("granted", "Granted", lambda request: Cell(_granted(request, currency)), shown=False),
         _exported("Decided by", "status", "decidedBy"),
         TableColumn(
             "message", "Approver's message", lambda request: Cell(request["status"].get("message", "")), "prose"

@@ -11,7 +11,7 @@ from aiohttp import web
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.quotas.budget import budget_metrics
-from apis.garden.v1beta1.quotas.quotadecision import GRANT, granted_terms
+from apis.garden.v1beta1.quotas.quotadecision import GRANT, granted_terms, standing_decision
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -161,7 +161,7 @@ async def decide(visit: Visit) -> Screen:
             review = await _decide(visit, request, decision, quotas)
     else:
         visit.form = terms_form(_offered(request))
-        if is_granted(request):
+        if standing_decision(request):
             visit.form["message"] = request["status"].get("message", "")
     is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
     may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)
@@ -169,12 +169,13 @@ async def decide(visit: Visit) -> Screen:
     is_relied_on = is_granted(request) and any(
         is_shared(applied) for applied in quotas.applied if quota_of(applied) == quota_of(request)
     )
+    raises = is_granted(request) or not quotas.is_deleted
     return Screen(
         "request",
         request=request,
         version=confirming.fingerprints(confirming.terms_of(request), _quota_terms(quotas), warnings),
         quotas=quotas,
-        increases=increases(request, _offered(request), quotas.applied, quotas.unapplied),
+        increases=increases(request, _offered(request), quotas.applied, quotas.unapplied) if raises else [],
         review=review,
         chosen=decision.get("decision", ""),
         terms_shown=_terms_fingerprint(visit.form),
@@ -204,6 +205,8 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quot
     if is_granted(request):
         effects += _effects_on_grant(visit.namespace, request, decision)
     granted = granted_terms(decision, request) if decision["decision"] == GRANT else {}
+    raised = increases(request, granted, quotas.applied, quotas.unapplied)
+    effects += [increase.shortfall for increase in raised if increase.shortfall]
     settings = terms_settings(granted) | {"Message": decision["message"]}
     review = Review(decision, _quota_terms(quotas), effects, differences=entered(settings))
     if not confirming.goes_ahead(visit, review):
@@ -296,11 +299,12 @@ def _decision(form: Form, request: RawQuotaRequest) -> Object:
     }
     if decision["decision"] == GRANT:
         decision |= {"additionalLifetimeDays": 0, "budget": {"metrics": {}}} | terms(form)
-        offered = _offered(request)
-        if "expirationTime" in decision and form["expirationTime"] == terms_form(offered)["expirationTime"]:
-            decision["expirationTime"] = offered["expirationTime"]  # the field does not show the time of day
-    elif is_granted(request) and decision["message"].split() == request["status"].get("message", "").split():
-        # The form was prefilled with this message, which explains the grant and not why it is taken back.
+        for known in (request["spec"], _offered(request)):
+            if "expirationTime" in decision and form["expirationTime"] == terms_form(dict(known))["expirationTime"]:
+                decision["expirationTime"] = known["expirationTime"]  # the field does not show the time of day
+    is_reversed = standing_decision(request) not in ("", chosen)
+    if is_reversed and decision["message"].split() == request["status"].get("message", "").split():
+        # The form was prefilled with this message, which explains the opposite decision.
         decision["message"] = ""
     return decision
 

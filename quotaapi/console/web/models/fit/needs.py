@@ -22,17 +22,21 @@ _MACHINE_FIELDS: Final = {"gpu": "gpu", "cpu": "cpu", "memory": "memory", COST: 
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """The amount (`nanos`) that a cluster or claim would add to the usage of one limit (`of`)."""
+    """The amount (`nanos`) that a cluster or claim would add to the usage of one limit (`of`).
+
+    `requested` is the increase that pending quota requests ask for. It doesn't count as missing.
+    """
 
     of: AppliedLimit
     nanos: int
     is_enforced: bool = True
+    requested: int = 0
 
     @property
     def missing(self) -> int:
         """The amount, in nanos, by which the limit would have to be raised for the object to fit."""
         limit = self.of
-        return max(0, limit.used_nanos + self.nanos - limit.limit.nanos) if self.nanos > 0 else 0
+        return max(0, limit.used_nanos + self.nanos - limit.limit.nanos - self.requested) if self.nanos > 0 else 0
 
     @property
     def only_warns(self) -> bool:
@@ -40,7 +44,7 @@ class Need:
 
     def texts(self) -> dict[str, str]:
         """Returns the amounts `hard`, `left`, `needs` and `missing`, formatted for display."""
-        return _texts(self.of.name, self.of.limit, self.of.used_nanos, self.nanos)
+        return _texts(self.of.name, self.of.limit, self.of.used_nanos, self.nanos, self.requested)
 
     def to_ask(self) -> str:
         """Returns the missing amount as a quantity for a quota request. An odd size is rounded up to whole Mi."""
@@ -57,8 +61,8 @@ def limit_texts(limit: ExceededLimit) -> dict[str, str]:
     return _texts(limit.name, Quantity(limit.limited, limit.format), limit.used, limit.requested)
 
 
-def _texts(metric: str, hard: Quantity, used: int, needed: int) -> dict[str, str]:
-    amounts = max(0, hard.nanos - used), needed, max(0, used + needed - hard.nanos)
+def _texts(metric: str, hard: Quantity, used: int, needed: int, requested: int = 0) -> dict[str, str]:
+    amounts = max(0, hard.nanos - used), needed, max(0, used + needed - hard.nanos - requested)
     texts = dict(zip(("hard", "left", "needs", "missing"), in_one_unit(metric, hard, *amounts), strict=True))
     # Under a limit such as 100G, the 64Gi that the user has entered would be hard to recognize.
     if texts["needs"].startswith("~") and is_size(metric) and needed % _MEBI == 0:

@@ -46,7 +46,8 @@ def test_a_new_decision_replaces_the_earlier_grant() -> None:
     gpu, days = increases(request, terms, [SHARE, applied("total", scope="secret", days=9)])
 
     assert (gpu.text, days.text) == ("from 4 to 6 (2 more)", "from 7 to 10 (3 more)")
-    assert (gpu.usable, days.usable) == (True, False)
+    assert "12 of 6" in gpu.shortfall
+    assert (gpu.usable, gpu.other_limits, days.usable) == (False, [], False)
 
 
 def test_terms_that_the_api_refuses_have_no_effect() -> None:
