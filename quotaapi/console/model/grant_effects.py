@@ -15,7 +15,7 @@ from apis.garden.v1beta1.common.amounts import decimal_text, in_one_unit, is_siz
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
-from apis.garden.v1beta1.quotas.budget import budget_metrics, deletion_sentence, unit_suffix
+from apis.garden.v1beta1.quotas.budget import budget_metrics, unit_suffix
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -24,7 +24,7 @@ from apis.meta.types.units import NanoHours
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.model.bindings import binding_refs
-from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits, expiring_budgets, is_shared
+from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits, deletion_text, is_shared
 from quotaapi.console.text.names import metric_word, quota_name_of
 
 
@@ -203,9 +203,9 @@ def _shorter_lifetimes(others: Sequence[RawAppliedQuota], days: int) -> Iterator
 
 
 def _earlier_deletions(quotas: Sequence[RawAppliedQuota]) -> Iterator[OtherLimit]:
-    if names := expiring_budgets(quotas):
+    if text := deletion_text(quotas):
         falls_short = any(budget.deletes_clusters and budget.falls_short for budget in applied_budgets(quotas))
-        yield OtherLimit(f"{deletion_sentence(names)}, whatever their age.", enough=not falls_short)
+        yield OtherLimit(f"{text}, whatever their age.", enough=not falls_short)
 
 
 def _nanos(terms: ReadOnlyObject, path: Sequence[str]) -> dict[str, int]:

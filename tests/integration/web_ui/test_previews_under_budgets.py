@@ -356,6 +356,44 @@ def test_a_deadline_that_a_renewal_lifts_is_not_given_as_a_date(project: Project
         assert mentions(text, f"{renewal + timedelta(1):%F}")
 
 
+@pytest.mark.parametrize("metric", ["cost", "gpu"])
+@pytest.mark.parametrize("flags", [(), ("--days", "3")])
+def test_extend_does_not_send_a_member_to_an_owner_whom_a_spent_budget_stops(project, capsys, metric, flags) -> None:
+    project.spend(when_spent="Deny", metric=metric)
+
+    refusal = project.run(capsys, project.member, "extend", "shoot", *flags, code=1)
+
+    assert mentions(refusal, f"budget of {project.share}", "raised") == (metric == "cost")
+
+
+def test_a_sponsor_is_told_once_that_the_budget_is_spent(project: Project) -> None:
+    project.spend()
+
+    assert project.page(ADMIN, "/extend").text().count(f"budget of {project.share} is spent") == 1
+
+
+@pytest.mark.parametrize("when_spent", ["Expire", "Deny"])
+def test_a_spent_budget_is_not_described_as_one_that_will_be(project, capsys, tmp_path: Path, when_spent) -> None:
+    project.spend(when_spent=when_spent)
+    manifest = tmp_path / "shoot.json"
+    manifest.write_bytes(codec.encode(project.call("GET", "shoots/shoot")))
+    shorter = {"spec": {"clusterLifetimeDays": 7}}
+
+    texts = {
+        "plugin": project.run(capsys, project.member),
+        "why": project.run(capsys, project.member, "why", "-f", str(manifest)),
+        "namespace": Reader(project.site.url, project.member, f"/namespaces/{project.name}").text(),
+        "ask": Reader(project.site.url, project.member, f"/namespaces/{project.name}/ask").text(),
+        "quota": Reader(project.site.url, ADMIN, f"/quotas/{project.share}").text(),
+        "warning": project.site.api(
+            "PATCH", f"namespaces/garden-trial/quotas/{project.name}?dryRun=All", shorter
+        ).headers["Warning"],
+    }
+
+    assert [name for name, text in texts.items() if "once the budget" in text.lower()] == []
+    assert all(mentions(texts[name], "is spent") for name in texts if when_spent == "Expire")
+
+
 @pytest.mark.parametrize(("amount", "is_spent"), [("100", True), ("154", True), ("155", False)])
 def test_a_grant_that_leaves_the_budget_spent_says_so(project: Project, capsys, amount: str, is_spent: bool) -> None:
     project.begin(a_budget("46", when_spent="Deny"))
@@ -382,3 +420,27 @@ def test_a_grant_that_leaves_a_limit_exceeded_says_so(project: Project) -> None:
     project.site.have(a_request(namespace=project.name, quota=project.name, metrics={"cpu": "1"}))
 
     Reader(project.site.url, ADMIN, f"/requests/{project.name}/request").shows(".increase.over", "still", "limit")
+
+
+@pytest.mark.parametrize(("expires", "first"), [(3, 4), (14 - 1 / 86400, 14)])
+def test_extend_offers_the_first_day_that_it_accepts(project: Project, expires: float, first: int) -> None:
+    project.start = datetime.combine(project.start + timedelta(1), time(12), UTC)
+    project.clock.set(project.start)
+    project.begin(None)
+    project.call("PATCH", "shoots/shoot", {"metadata": {"annotations": {EXPIRATION: project.time(expires)}}})
+    page = project.page(project.member, "/extend")
+
+    assert page.control("Last day").get("min") == project.day(first)
+    page.fill({"Last day": project.day(first)})
+    page.press("Extend the cluster")
+
+    assert project.annotations()[EXPIRATION] == project.time(first)
+
+
+def test_a_spent_budget_leaves_the_extension_of_the_other_account_alone(project: Project, capsys) -> None:
+    project.spend(when_spent="Deny")
+    other = a_quota(name=f"other-{project.name}", scope="project", days=14)
+    binding = a_binding(name="second", namespace=project.name, quotas=[other["metadata"]["name"]], secret="b")
+    project.site.have(other, binding, a_shoot("other", namespace=project.name, binding="second"))
+
+    assert not mentions(project.run(capsys, project.member, "extend", "other", code=1), "budget")

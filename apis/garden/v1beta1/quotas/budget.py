@@ -5,7 +5,7 @@ multiplied by hours: `gpu: 500` is 500 GPU hours, and `memory: 100Gi` is 100 GiB
 price per hour, so its budget is an amount of money.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping, Sequence
 from enum import StrEnum
 from typing import Any, Final
 
@@ -177,9 +177,20 @@ def when_spent_of(quota: ReadOnlyObject) -> WhenSpent:
     return declared_when_spent(quota)
 
 
-def deletion_sentence(quotas: Iterable[str]) -> str:
-    """Says that the budgets of these quotas can delete clusters before their date. The sentence has no full stop."""
-    return f"Once the budget of {' or '.join(quotas)} is spent, the clusters that spend it will be deleted"
+def deletion_sentence(quotas: Sequence[str], spent: Container[str] = ()) -> str:
+    """Says that the budgets of these quotas can delete clusters before their date. The text has no final full stop.
+
+    The budgets of the quotas in `spent` are spent already.
+    """
+    deletion = "the clusters that spend it will be deleted"
+    sentences = [
+        f"The budget of {quota} is spent. Unless it is raised or renews in time, {deletion}"
+        for quota in quotas
+        if quota in spent
+    ]
+    if others := [quota for quota in quotas if quota not in spent]:
+        sentences.append(f"Once the budget of {' or '.join(others)} is spent, {deletion}")
+    return ". ".join(sentences)
 
 
 def is_evicting(quota: ReadOnlyObject) -> bool:

@@ -7,14 +7,13 @@ from typing import Final
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
-from apis.garden.v1beta1.quotas.budget import deletion_sentence
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
 from apis.meta.unstructured import own_namespace
 from apis.meta.values import Object
 from quotaapi.console.model.headroom import Headroom, grants_of, headroom_by_binding
-from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits, deletion_text
 from quotaapi.console.plugin.output import gauges
 from quotaapi.console.plugin.output.gauges import Gauge
 from quotaapi.console.plugin.output.view import View
@@ -173,8 +172,8 @@ def _sentences(answer: Headroom, requests: Sequence[RawQuotaRequest], *, name_bi
     if answer.lifetime:
         days, quota = answer.lifetime
         found.append(f"Clusters{which} expire after at most {counted(days, 'day')} ({quota}).")
-        if answer.expiring_budgets:
-            found.append(f"{deletion_sentence(answer.expiring_budgets)}.")
+        if deletion := deletion_text(answer.quotas):
+            found.append(f"{deletion}.")
     if (types := answer.machine_types) is not None:
         found.append(f"Machine types{which}: {', '.join(types) or 'none'}.")
     for grant in grants_of(answer, requests):

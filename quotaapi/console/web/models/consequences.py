@@ -10,7 +10,7 @@ from apis.garden.v1beta1.quotas.budget import WhenSpent, period_of, when_spent_o
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota, RawQuotaSpec
 from apis.meta.values import ReadOnlyObject
-from quotaapi.console.model.limits import when_spent_text
+from quotaapi.console.model.limits import applied_budgets, when_spent_text
 from quotaapi.console.web.models.form_fields import selector_text
 
 
@@ -40,7 +40,7 @@ def when_spent_consequences(old: ReadOnlyObject, new: RawQuota) -> Iterator[str]
     For example, a quota with `whenSpent: Evict` gains that power when its `spec.action` is switched to Deny.
     """
     if when_spent_of(new) not in (WhenSpent.DENY, when_spent_of(old)):
-        yield when_spent_text(new)
+        yield when_spent_text(new, is_spent=any(budget.use.is_exhausted for budget in applied_budgets([new])))
 
 
 def _for_clusters(old: RawQuotaSpec, new: RawQuotaSpec) -> Iterator[str]:

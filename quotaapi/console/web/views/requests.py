@@ -21,7 +21,14 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, new_object, path_of
 from quotaapi.console.model.grant_effects import companions, increases, more_text
 from quotaapi.console.model.headroom import headroom_by_binding, lifetimes_under, quota_to_request
-from quotaapi.console.model.limits import applied_budgets, applied_limits, expiring_budgets, is_requestable, is_shared
+from quotaapi.console.model.limits import (
+    applied_budgets,
+    applied_limits,
+    deletion_text,
+    expiring_budgets,
+    is_requestable,
+    is_shared,
+)
 from quotaapi.console.readers import quota_reader
 from quotaapi.console.readers.quota_reader import DecisionQuotas
 from quotaapi.console.text.display import with_end
@@ -90,6 +97,7 @@ async def ask(visit: Visit) -> Screen:
         others=applied_limits(companions(quota, applied)),
         lifetimes=lifetimes_under(quota, applied),
         expiring=expiring_budgets([quota, *companions(quota, applied)]),
+        deletion=deletion_text([quota, *companions(quota, applied)]),
         review=review,
     )
 
