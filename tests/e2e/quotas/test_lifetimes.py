@@ -13,6 +13,8 @@ from apis.garden.v1beta1.gardener.shoot import (
     REGULAR_EXPIRATION,
     SPENT_BUDGETS,
 )
+from apis.meta import affected_objects
+from apis.meta.encoding import codec
 from apis.meta.encoding.codec import encode
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import EFFECTS_HEADER
@@ -195,9 +197,9 @@ def test_after_a_notice_the_project_keeps_deploying_but_gains_no_time(cluster, p
     assert project.shows_day(14)
 
 
-async def test_kube_apiserver_passes_on_the_digest_of_a_dry_run(cluster, project: Project) -> None:
+async def test_kube_apiserver_passes_on_the_digest_and_the_shoots_of_a_dry_run(cluster, project: Project) -> None:
     project.apply_shoot()
-    path = f"{GROUP_PATH}/namespaces/{project.quota_namespace}/quotas/trial?dryRun=All"
+    path = f"{GROUP_PATH}/namespaces/{project.quota_namespace}/quotas/trial?dryRun=All&listAffected=true"
     digests = []
 
     async with cluster.session() as session:
@@ -205,5 +207,7 @@ async def test_kube_apiserver_passes_on_the_digest_of_a_dry_run(cluster, project
             patch = {"spec": {"clusterLifetimeDays": days}}
             async with session.patch(path, json=patch, headers={"Content-Type": MERGE_PATCH}) as response:
                 digests.append(response.headers[EFFECTS_HEADER])
+                (listed,) = codec.decode_quickly(response.headers[affected_objects.HEADER].encode())["items"]
+                assert listed["name"].endswith("/shoot")
 
     assert digests[0] == digests[1] != digests[2]

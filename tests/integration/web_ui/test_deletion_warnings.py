@@ -129,8 +129,9 @@ def test_a_shorter_lifetime_is_confirmed_once(site, project: str) -> None:
     page.fill({"Lifetime in days": "7"})
     page.press("Save")
 
-    [effect] = page.texts(EFFECT)
+    effect, cluster = page.texts(EFFECT)
     assert mentions(effect, *SHORTER)
+    assert page.texts(".clusters li") == [cluster]
 
 
 def test_granting_days(site, project: str) -> None:

@@ -53,6 +53,9 @@ class Project:
     def time(self, day: float) -> str:
         return format_rfc3339(self.start + timedelta(day))
 
+    def minute(self, day: float) -> str:
+        return f"{self.start + timedelta(day):%F %H:%M} UTC"
+
     def call(self, method: str, path: str, body: object = None) -> Object:
         response = self.site.api(method, f"namespaces/{self.name}/{path}", body)
         assert response.ok, response.text
@@ -134,12 +137,12 @@ def test_a_revoked_grant_needs_another_review(project: Project, form: str) -> No
     project.list_quotas("share")
     project.create(born=-10, date=60)
     page = project.review(form)
-    page.shows(EFFECT, project.time(27))
+    page.shows(EFFECT, project.minute(27))
 
     project.decide("Deny")
 
     assert not project.confirm(page, form)
-    page.shows(EFFECT, project.time(1))
+    page.shows(EFFECT, project.minute(1))
     assert project.confirm(page, form)
     wait_until(lambda: project.date() == 1)
 
@@ -160,7 +163,7 @@ def test_a_new_cluster_needs_another_review_if_it_is_affected(project: Project, 
 def test_a_later_date_that_no_longer_comes_needs_another_review(project: Project) -> None:
     project.create()
     page = project.review("edit", days=40)
-    page.shows(EFFECT, project.time(40))
+    page.shows(EFFECT, project.minute(40))
 
     assert project.set_date(project.member, 20) == 200
 
@@ -199,7 +202,7 @@ def test_a_field_that_changed_after_the_review_gets_a_review_that_says_so(projec
     page.fill({"Lifetime in days": "5"})
 
     assert not project.confirm(page, "edit")
-    page.shows(EFFECT, project.time(5))
+    page.shows(EFFECT, project.minute(5))
 
 
 def test_unbinding_needs_another_review_after_a_new_cluster(project: Project) -> None:

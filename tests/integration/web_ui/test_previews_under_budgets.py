@@ -10,7 +10,7 @@ import pytest
 
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, SPENT_BUDGETS
 from apis.meta.encoding import codec
-from apis.meta.types.times import format_rfc3339
+from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
@@ -72,6 +72,9 @@ class Project:
 
     def day(self, day: float) -> str:
         return self.time(day)[:10]
+
+    def minute(self, day: float) -> str:
+        return f"{self.start + timedelta(day):%F %H:%M} UTC"
 
     def call(self, method: str, path: str, body: object = None) -> Object:
         response = self.site.api(method, f"namespaces/{self.name}/{path}", body)
@@ -160,7 +163,7 @@ def test_a_chosen_date_is_only_the_latest(project: Project) -> None:
 
 def test_an_unbind_announces_no_deletion_that_it_lifts(project: Project) -> None:
     project.spend()
-    deadline = project.annotations()[EXPIRATION]
+    deadline = f"{parse_rfc3339(project.annotations()[EXPIRATION]):%F %H:%M}"
     page = Reader(project.site.url, ADMIN, f"/quotas/{project.share}")
 
     page.press("Unbind")
@@ -176,7 +179,7 @@ def test_an_edit_names_the_clusters_under_a_lower_budget(project: Project) -> No
     page.fill({"Budget in money": "48"})
     page.press("Save")
 
-    page.shows(EFFECT, f"{project.name}/shoot", project.time(14), LATEST)
+    page.shows(EFFECT, f"{project.name}/shoot", project.minute(14), LATEST)
 
 
 @pytest.mark.parametrize("is_new", [True, False])
@@ -435,6 +438,22 @@ def test_extend_offers_the_first_day_that_it_accepts(project: Project, expires: 
     page.press("Extend the cluster")
 
     assert project.annotations()[EXPIRATION] == project.time(first)
+
+
+def test_a_review_lists_each_cluster_with_a_readable_date(project: Project) -> None:
+    project.begin(a_budget("1000"))
+    project.site.have(a_shoot("second", namespace=project.name))
+    page = Reader(project.site.url, ADMIN, f"/quotas/{project.share}/edit")
+
+    page.fill({"Lifetime in days": "7"})
+    page.press("Save")
+
+    (review,) = page.texts("form .notice")
+    assert not re.search(r"spec\.|\dT\d", review)
+    assert mentions(review, "2 existing Shoots", f"budget of {project.share}")
+    rows = page.texts(".clusters li")
+    for name, row in zip(("second", "shoot"), rows, strict=True):
+        assert mentions(row, f"{project.name}/{name}", "in 7 days", project.minute(7), LATEST)
 
 
 def test_a_spent_budget_leaves_the_extension_of_the_other_account_alone(project: Project, capsys) -> None:

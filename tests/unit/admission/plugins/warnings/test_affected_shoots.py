@@ -10,6 +10,7 @@ from admission.attributes import UpdateAttributes
 from admission.plugins.warnings.affected_shoots import AffectedShootWarnings
 from admission.quota.model.view_cache import ViewCache
 from apis.garden.v1beta1.quotas.quota import QUOTA
+from apis.meta.affected_objects import ListingWarning
 from quotaapi.quotaserver.existing_shoots import ExistingShootReader
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.registry_rig import USER
@@ -41,3 +42,5 @@ async def test_other_users_only_get_the_count(permission: tuple[str, ...], is_na
     (warning,) = attributes.effects
     assert mentions(warning, "1 existing Shoot", "3 days")
     assert ("secret" in warning, "garden-dev" in warning) == (is_named, is_named)
+    assert isinstance(warning, ListingWarning)
+    assert (warning.affected["total"], "secret" in str(warning.affected)) == (1, is_named)
