@@ -77,8 +77,8 @@ class Dependencies:
     dry runs, and it must not block.
 
     `bound_spending` returns the ledgers and history records of a namespace's spending under quotas with bindings, for
-    the month that contains a day. `month_corrections` returns the namespace's Corrections for that month and its days.
-    It may return none if all of them are credits for single days.
+    the month that contains a day, and its bindings. `month_corrections` returns the namespace's Corrections for that
+    month and its days. It may return none if all of them are credits for single days.
     """
 
     references: ReferenceIndex

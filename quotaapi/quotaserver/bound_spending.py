@@ -3,7 +3,8 @@
 from datetime import date
 
 from admission.quota.history.bookings import CorrectedMonth
-from apis.garden.storage_keys import corrected_key, idle_spending_prefix, month_key, resource_prefix
+from apis.garden.storage_keys import corrected_key, idle_spending_prefix, items_key, month_key, resource_prefix
+from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.quotas.quotausage import QUOTA_USAGE
 from apis.garden.v1beta1.reports.correction import CORRECTION
 from apis.meta.storage.record import Record
@@ -12,9 +13,10 @@ from storage.paging import read_pages
 
 
 async def read_bound_spending(backend: Backend, namespace: str, month: date) -> list[Record]:
-    """Returns the ledgers of these accounts, and their history for the month around a day. Raises storage errors.
+    """Returns these accounts' ledgers, their history for the month around a day, and the namespace's bindings.
 
     Everything is read at one revision, so spending that is moving between the records is found exactly once.
+    Raises storage errors.
     """
     revision = await backend.current_revision()
     found: list[Record] = []
@@ -22,6 +24,8 @@ async def read_bound_spending(backend: Backend, namespace: str, month: date) -> 
         resource_prefix(QUOTA_USAGE.plural, namespace),
         idle_spending_prefix(namespace),
         month_key(month, f"{namespace}/"),
+        items_key(month_key(month, f"{namespace}/")),
+        *(resource_prefix(plural, namespace) for plural in BINDING_PLURALS.values()),
     ):
         async for page in read_pages(backend, prefix, revision=revision):
             found += page

@@ -2,16 +2,18 @@
 
 from rich.console import Console
 
+from apis.garden.v1beta1.reports.correction import days_of
 from apis.meta.values import Object
 from quotaapi.console.client import corrections
 from quotaapi.console.client.calls import ConsoleError
-from quotaapi.console.client.corrections import Change, Effects, effects_of
+from quotaapi.console.client.corrections import NO_QUOTAS, Change, Effects, QuotaChoice, effects_of
 from quotaapi.console.plugin.bill.report import amount_text, metric_heading
 from quotaapi.console.plugin.output.view import Row, View, note
 from quotaapi.console.plugin.quota_requests.confirmation import agrees
 from quotaapi.console.plugin.session import Session
 from quotaapi.console.readers.spent_budgets import stop_warnings
-from quotaapi.kube.errors import AlreadyExists
+from quotaapi.kube.errors import AlreadyExists, Invalid
+from quotaapi.kube.kube_api import KubeResponse
 
 
 async def correct(session: Session, view: View | None, correction: Object, *, dry_run: bool, ask: bool) -> Object:
@@ -21,7 +23,7 @@ async def correct(session: Session, view: View | None, correction: Object, *, dr
     """
     view = view or View(Console(stderr=True))
     try:
-        trial = await corrections.preview(session.call, correction)
+        trial = await _preview(session, correction)
         previewed: Object = trial.body
         _show(view, effects_of(previewed))
         stops = await stop_warnings(session, previewed)
@@ -41,6 +43,34 @@ async def correct(session: Session, view: View | None, correction: Object, *, dr
         _show(view, effects)
     view.remark(f"Created the correction {stored['metadata']['name']}, on the bill for {effects.booking_date}.")
     return stored
+
+
+async def _preview(session: Session, correction: Object) -> KubeResponse:
+    """Sends a dry run. If the server asks for a cloud account, the error lists the flags for each one."""
+    spec = correction["spec"]
+    try:
+        return await corrections.preview(session.call, correction)
+    except Invalid as error:
+        if "quotas" in spec or not corrections.needs_choice(error):
+            raise
+        found = await corrections.survey(session.call, spec["namespace"], spec["date"], min(spec["metrics"]))
+        if not found.choices:
+            raise
+        is_running = days_of(spec["date"])[1] >= session.clock().date()
+        advice = " That time hasn't ended, so credit each account separately to refund it." if is_running else ""
+        raise ConsoleError(_flags_to_add(found) + advice, error.status) from error
+
+
+def _flags_to_add(found: Effects) -> str:
+    def flags(choice: QuotaChoice) -> str:
+        return f"`{' '.join(f'--quota {quota}' for quota in choice.quotas or [NO_QUOTAS])}`"
+
+    accounts = " or ".join(flags(choice) for choice in found.choices if choice.remaining)
+    outside = (f" For what ran outside them, add {flags(choice)}." for choice in found.choices if not choice.remaining)
+    return (
+        f"Not everything that {found.subject} spent was under the same quotas. "
+        f"For one of its cloud accounts, add {accounts}.{''.join(outside)}"
+    )
 
 
 async def _confirm(session: Session, correction: Object, shown_stops: list[str]) -> None:
@@ -79,6 +109,10 @@ def _show(view: View, effects: Effects) -> None:
     view.columns([_row(change, effects.subject) for change in (*effects.spending, *effects.budgets)])
     if not effects.budgets:
         view.remark("No budget changes.")
+    for change in effects.spending:
+        bills = [bill for bill in effects.bills if bill.metric == change.metric]
+        if amounts := ", ".join(f"{bill.title} {amount_text(bill.change, bill.unit)}" for bill in bills):
+            view.remark(f"Other bills ({metric_heading(change.metric, change.unit)}): {amounts}")
 
 
 def _row(change: Change, subject: str) -> Row:
