@@ -183,7 +183,7 @@ def test_a_correction_needs_consent_and_counts_once_if_responses_are_lost(
     monkeypatch.setattr(ApiClient, "call_api", lose_responses)
     lost += ["POST"]
     code, text = correct("--reason one --yes --quota none")
-    assert (code, lost, "platform/research" in text, total_cost(quota)) == (0, [], False, november - 20)
+    assert (code, lost, "No budget changes" in text, total_cost(quota)) == (0, [], True, november - 20)
     lost += ["POST", "POST", "GET", "GET"]
     code, text = correct("--reason all --yes")
     assert (code, lost, "try again" in text) == (1, [], True)

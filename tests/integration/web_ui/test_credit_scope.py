@@ -155,6 +155,16 @@ def test_an_accounts_invoice_refunds_each_of_its_projects_and_shares(site) -> No
     assert refunded(before["moved"], payers(site, "moved")) == both_shares
 
 
+def test_a_divided_refund_is_reviewed_without_needless_warnings_and_listed_once(site) -> None:
+    page = review(form_from(site, "quota=garden-trial/gcp-total"), Type="refund", Reason="Divided")
+    assert "garden-trial/one" not in page.text("budgets")
+
+    page.press(CONFIRM)
+
+    listed = Reader(site.url, ADMIN, "/bill?namespace=shop&month=2090-10").texts("#later li")
+    assert [mentions(text, "-20.00") for text in listed if "Divided" in text] == [True]
+
+
 def test_a_team_can_be_refunded_for_its_day(site) -> None:
     before = payers(site)
 

@@ -68,7 +68,7 @@ def _flags_to_add(found: Effects) -> str:
     accounts = " or ".join(flags(choice) for choice in found.choices if choice.remaining)
     outside = (f" For what ran outside them, add {flags(choice)}." for choice in found.choices if not choice.remaining)
     return (
-        f"Not everything that {found.subject} spent was under the same quotas. "
+        f"The spending of {found.subject} wasn't all under the same quotas. "
         f"For one of its cloud accounts, add {accounts}.{''.join(outside)}"
     )
 

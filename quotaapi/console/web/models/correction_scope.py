@@ -131,4 +131,4 @@ def question(subject: str, choices: Sequence[QuotaChoice], *, is_running_refund:
     """Asks which of several cloud accounts or shares a Correction is for."""
     names = "; ".join(choice.title for choice in choices if choice.remaining)
     advice = "That time hasn't ended, so refund each account separately. " if is_running_refund else ""
-    return f"Not everything that {subject} spent was under the same quotas ({names}). {advice}"
+    return f"The spending of {subject} wasn't all under the same quotas ({names}). {advice}"
