@@ -4,7 +4,7 @@
 keys that a decision depends on.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from datetime import date, datetime
 from typing import Protocol
 
@@ -61,6 +61,15 @@ class NamespaceResolver(Protocol):
         """Returns the newest selectors and parents that this replica knows. Raises Unavailable."""
 
 
+@valueclass
+class TerminatingShoot:
+    """A Shoot that is being deleted, with the metrics that it is charged and the keys of its binding's quotas."""
+
+    name: str
+    metrics: Collection[str]
+    quota_keys: Collection[str]
+
+
 async def _no_records(_namespace: str, _day: date) -> Sequence[Record]:
     return ()
 
@@ -76,6 +85,8 @@ class Dependencies:
     `record_refusal` is called once if a client's request exceeds a limit or a budget. It is not called for
     dry runs, and it must not block.
 
+    `terminating_shoots` returns a namespace's Shoots that are being deleted. It may be stale, and only serves messages.
+
     `bound_spending` returns the ledgers and history records of a namespace's spending under quotas with bindings, for
     the month that contains a day, and its bindings. `month_corrections` returns the namespace's Corrections for that
     month and its days. It may return none if all of them are credits for single days.
@@ -89,6 +100,7 @@ class Dependencies:
     is_priced: Callable[[str], bool] = lambda _metric: False
     max_claims: int = 0
     record_refusal: Callable[[Attributes, Excess], None] = lambda _attributes, _excess: None
+    terminating_shoots: Callable[[str], Iterable[TerminatingShoot]] = lambda _namespace: ()
     bound_spending: Callable[[str, date], Awaitable[Sequence[Record]]] = _no_records
     month_corrections: Callable[[str, date], Awaitable[Sequence[Record]]] = _no_records
 

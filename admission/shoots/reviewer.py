@@ -85,7 +85,7 @@ class ShootReviewer:
             raise
         except StatusError as invalid:
             return Reviewed(revision, change, balances, None, invalid)
-        return Reviewed(revision, change, balances, judgement, judgement.error(write.attributes))
+        return Reviewed(revision, change, balances, judgement, judgement.error(write.attributes, self._dependencies))
 
     async def _read(self, change: ChargedChange, write: ObjectWrite) -> tuple[int, dict[str, Snapshot]]:
         known: dict[str, Snapshot] = {}

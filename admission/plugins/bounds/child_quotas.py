@@ -1,7 +1,7 @@
 """Limits the number and size of a quota's children, which are the quotas that name it in `spec.parentRef`.
 
 The plugin also warns if a child's parent is missing, if the children's limits add up to more than the parent's,
-or if a new parent changes the namespaces that a quota applies to.
+if a new parent changes the namespaces that a quota applies to, or if an edit takes namespaces from a child.
 
 These messages reveal information about the parent and its other children. So a child is only checked against
 its parent if the user has the RBAC verb `divide` on the parent. Users without that verb can neither create a
@@ -14,7 +14,7 @@ If several children are created at the same time, they might all pass the check 
 The newest children then select no namespaces (`admission.quota.model.division`).
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from itertools import islice
 from typing import Final
@@ -42,6 +42,7 @@ from apis.meta.user import UserInfo
 from apis.meta.values import Object
 
 _MAX_WARNINGS: Final = 10
+_BECAUSE_OF_ANCESTORS: Final = "because a namespace must match the selectors of the quota and of all its ancestors"
 
 
 class ChildQuotas:
@@ -74,32 +75,32 @@ class ChildQuotas:
         parent = parent_of(obj)
         if parent and await self._may_divide(attributes.user, parent):
             await self._check_child(attributes, obj, quota, parent)
-        if attributes.old is not None and is_moved(obj, attributes.old):
-            if parent is None:
+        if attributes.old is not None and changes_selection(obj, attributes.old):
+            if parent is None and is_moved(obj, attributes.old):
                 _check_stands_alone(attributes, obj)
-            attributes.warnings.extend(await self._effects_of_move(obj, attributes.old))
+            attributes.warnings.extend(await self._selection_warnings(obj, attributes.old))
         if quota.scope is Scope.SHARED:
             children = await self._shares(quota.ref, await self._tree.children(quota.ref))
             sums = division_sums(self._tree.share(quota), children)
             attributes.warnings.extend(_warnings(quota, sums))
 
-    async def _effects_of_move(self, new: Object, old: Object) -> list[str]:
-        """Returns warnings that name the namespaces which a quota loses and gains by changing its parent."""
+    async def _selection_warnings(self, new: Object, old: Object) -> list[str]:
+        """Returns warnings about the namespaces that child quotas lose if a quota's selector or parent changes."""
+        if selector_of(new) is None or selector_of(old) is None:
+            return []
         if (parent := parent_of(new)) and await self._parent(parent) is None:
-            return []  # Quota admission refuses this move.
+            return []  # Quota admission refuses a move to such a parent, and otherwise nothing was selected.
         before = await self._clusters.selected_by(old)
         after = await self._clusters.selected_by(new)
         if before is None or after is None:
             return []
-        warnings = []
-        if lost := sorted(before.keys() - after.keys()):
-            warnings.append(
-                f"spec.parentRef: the quota no longer applies to {some_names(lost)}, because a "
-                "namespace must match the selectors of the quota and of all its ancestors"
-            )
-        if gained := sorted(after.keys() - before.keys()):
-            warnings.append(f"spec.parentRef: the quota now also applies to {some_names(gained)}")
-        return warnings
+        lost = {name: namespace for name, namespace in before.items() if name not in after}
+        losses = dict(await self._tree.descendants_in(QuotaRef.to(new), lost)) if lost else {}
+        if is_moved(new, old):
+            return [*_effects_of_move(lost.keys(), after.keys() - before.keys()), *_loss_warnings(losses)]
+        if parent and lost and not after:
+            losses = {QuotaRef.to(new): lost.keys(), **losses}
+        return _loss_warnings(losses)
 
     async def _check_child(self, attributes: Attributes, obj: Object, child: QuotaView, parent_name: QuotaRef) -> None:
         siblings = await self._siblings(child, parent_name)
@@ -175,6 +176,24 @@ class ChildQuotas:
             return True
         usage = f"{QUOTA.plural}/{SUBRESOURCE}"
         return await self._rights.may(user, "get", QUOTA.group, usage, *quota)
+
+
+def _effects_of_move(lost: Set[str], gained: Set[str]) -> Iterator[str]:
+    if lost:
+        yield f"spec.parentRef: the quota no longer applies to {some_names(lost)}, {_BECAUSE_OF_ANCESTORS}"
+    if gained:
+        yield f"spec.parentRef: the quota now also applies to {some_names(gained)}"
+
+
+def _loss_warnings(losses: Mapping[QuotaRef, Set[str]]) -> list[str]:
+    """Returns a warning for each of the first child quotas that lose namespaces, and one for the rest."""
+    warnings = [
+        f"the child quota {child} no longer applies to {some_names(names)}, {_BECAUSE_OF_ANCESTORS}"
+        for child, names in islice(losses.items(), _MAX_WARNINGS)
+    ]
+    if others := list(map(str, losses))[_MAX_WARNINGS:]:
+        warnings.append(f"these child quotas also lose namespaces: {some_names(others)}")
+    return warnings
 
 
 def _check_stands_alone(attributes: Attributes, quota: Object) -> None:

@@ -11,6 +11,7 @@ from apis.garden.v1beta1.common.omitted_resources import Omitted
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.refusal_causes import (
     NO_NEXT_STEPS,
+    NOTE,
     OBJECTION,
     ExceededLimit,
     ExhaustedBudget,
@@ -88,12 +89,13 @@ def refusal(
     objections: Sequence[str] = (),
     claim_bound: str | None = None,
     defaulted: Mapping[str, str] | None = None,
+    notes: Sequence[str] = (),
 ) -> errors.StatusError:
     """Builds the 403 error for a refused request.
 
     The error has one cause for each exceeded limit or budget in `shortages`, and one for each message in
     `objections`. `claim_bound` is a further objection, if the namespace has too many claims. Each field in
-    `defaulted` gets a cause that says where its value came from.
+    `defaulted` gets a cause that says where its value came from. `notes` only explain the other causes.
     """
     causes = [shortage.cause() for shortage in sorted(shortages, key=lambda found: found.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
@@ -104,5 +106,6 @@ def refusal(
     if claim_bound:
         causes.append(errors.Cause(OBJECTION, CLAIM_COUNT, claim_bound))
         objections = [*objections, claim_bound]
-    why = refusal_message(shortages, objections, with_advice=True)
+    causes += [errors.Cause(NOTE, "", text) for text in notes]
+    why = refusal_message(shortages, [*objections, *notes], with_advice=True)
     return errors.forbidden(attributes.resource, attributes.name, why, causes=causes)

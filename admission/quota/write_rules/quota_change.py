@@ -31,7 +31,7 @@ from admission.quota.write_rules.protection import GRANTS, MAX_NAMED_USERS, desc
 from admission.quota.write_rules.quota_move import QuotaMove
 from admission.quota.write_rules.readiness import NOT_JUDGED, PROGRESSING, set_conditions
 from apis.garden.storage_keys import SELECTORS, pending_lifetime_key
-from apis.garden.v1beta1.common.fields import enforced_condition
+from apis.garden.v1beta1.common.fields import enforced_condition, partly_enforced_condition
 from apis.garden.v1beta1.quotas.quota import changes_selection, is_moved, ready_condition, selector_of
 from apis.meta.encoding import codec
 from apis.meta.storage.bases import base_id, base_key
@@ -152,7 +152,8 @@ class QuotaChange(ObjectChange):
             ready = ready_condition(stored) or PROGRESSING
             is_same = stored is not None and stored["spec"] == obj["spec"]
             enforced = enforced_condition(stored if is_same else None) or NOT_JUDGED
-            set_conditions(obj, self._old, ready, enforced, balances.dependencies.clock())
+            partly = partly_enforced_condition(stored if is_same else None)
+            set_conditions(obj, self._old, ready, enforced, balances.dependencies.clock(), partly)
         if "status" in obj:
             obj["status"] = obj.pop("status")  # It must come last, or the body wouldn't begin with its base.
         balances.put(self.key, encode_body(obj), header)

@@ -18,12 +18,19 @@ from admission.quota.dependencies import RequiredKeys
 from admission.quota.ledgers.balances import Balances
 from admission.quota.model.division import Detachment
 from admission.quota.model.selection import MAX_QUOTAS_TEXT
-from apis.garden.v1beta1.common.fields import ENFORCED, enforced_condition, some_names
+from apis.garden.v1beta1.common.fields import (
+    ENFORCED,
+    PARTLY_ENFORCED,
+    enforced_condition,
+    partly_enforced_condition,
+    some_names,
+)
 from apis.garden.v1beta1.quotas.quota import ready_condition
 from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN, MAX_DEPTH, READY
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.times import format_rfc3339
+from apis.meta.unstructured import text_at
 from apis.meta.values import Object
 
 PROGRESSING: Final[Object] = {
@@ -75,11 +82,16 @@ def too_many_quotas(namespaces: Sequence[str]) -> Object:
 
 
 def set_conditions(
-    quota: Object, stored: Object | None, ready: Object | None, enforced: Object | None, now: datetime
+    quota: Object,
+    stored: Object | None,
+    ready: Object | None,
+    enforced: Object | None,
+    now: datetime,
+    partly: Object | None = None,
 ) -> None:
-    """Sets a quota's `Ready` and `Enforced` conditions.
+    """Sets a quota's `Ready`, `Enforced` and `PartlyEnforced` conditions.
 
-    `ready` and `enforced` each contain the condition's status, reason and message, or are None if the quota
+    `ready`, `enforced` and `partly` each contain the condition's status, reason and message, or are None if the quota
     shouldn't have that condition. `stored` is the quota before this write.
     """
     generation = quota["metadata"].get("generation", 1)
@@ -99,7 +111,7 @@ def set_conditions(
 
     status = quota.get("status") or {}
     quota["status"] = status
-    replaced = (READY, ENFORCED) if ready else (ENFORCED,)
+    replaced = (READY, ENFORCED, PARTLY_ENFORCED) if ready else (ENFORCED, PARTLY_ENFORCED)
     # `stored` can be the same object as `quota`, so its conditions must stay until they have been read.
     conditions = [other for other in status.get("conditions") or () if other.get("type") not in replaced]
     if ready:
@@ -107,6 +119,8 @@ def set_conditions(
         status["observedGeneration"] = generation
     if enforced:
         conditions.append(condition(ENFORCED, enforced_condition(stored), enforced))
+    if partly:
+        conditions.append(condition(PARTLY_ENFORCED, partly_enforced_condition(stored), partly))
     status["conditions"] = conditions
 
 
@@ -120,15 +134,20 @@ class ReadinessChange:
     goes_alone = True
     size_bytes = 0
 
-    def __init__(self, key: str, seen: Object, ready: Object | None, enforced: Object | None) -> None:
+    def __init__(
+        self, key: str, seen: Object, ready: Object | None, enforced: Object | None, partly: Object | None = None
+    ) -> None:
         self.key = key
         self._seen = seen
         self._states = ready, enforced
+        self._partly = partly
 
     @property
     def is_needed(self) -> bool:
         ready, enforced = self._states
         if ready and not ready.items() <= (ready_condition(self._seen) or {}).items():
+            return True
+        if text_at(self._partly, "message") != text_at(partly_enforced_condition(self._seen), "message"):
             return True
         stored = enforced_condition(self._seen) or {}
         return not enforced.items() <= stored.items() if enforced else bool(stored)
@@ -142,5 +161,5 @@ class ReadinessChange:
             return
         quota = record.object()
         if all(quota["metadata"].get(field) == self._seen["metadata"].get(field) for field in ("uid", "generation")):
-            set_conditions(quota, quota, *self._states, balances.dependencies.clock())
+            set_conditions(quota, quota, *self._states, balances.dependencies.clock(), self._partly)
             balances.put(self.key, encode_body(quota), record.header)

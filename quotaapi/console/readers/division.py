@@ -84,6 +84,11 @@ class Branch:
     def name(self) -> str:
         return str(self.key)
 
+    @property
+    def is_stranded(self) -> bool:
+        """Whether this is a child quota that applies to no namespace."""
+        return self.depth > 0 and self.namespaces == 0
+
 
 @dataclass(frozen=True, slots=True)
 class Tree:

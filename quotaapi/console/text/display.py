@@ -11,12 +11,13 @@ from apis.garden.v1beta1.common.fields import (
     NO_LIMITS,
     QUOTA_ONLY_WARNS,
     enforced_condition,
+    partly_enforced_condition,
     quota_of,
 )
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.metric_nouns import metric_title
 from apis.garden.v1beta1.gardener.secretbindings import quotas_of
-from apis.garden.v1beta1.quotas.enforcement import enforcement_of
+from apis.garden.v1beta1.quotas.enforcement import enforcement_of, unenforced_text
 from apis.garden.v1beta1.quotas.quotarequest import terms_text
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
@@ -36,16 +37,15 @@ _SPANS: Final = (("years", 365 * 86400), ("days", 86400), ("hours", 3600), ("min
 def why_not_enforced(quota: RawAnyQuota) -> str:
     """Returns the reason why a Quota or AppliedQuota isn't enforced, or "" if there is nothing to report.
 
-    The text is meant to follow the quota's name. It starts with "is not enforced:" or, if that is uncertain,
-    with "may not be enforced:".
+    The text is meant to follow the quota's name. It starts with "is not enforced:", "is only partly enforced:" or
+    "may not be enforced:".
     """
     condition = enforced_condition(quota)
     if condition and condition.get("reason") == NO_LIMITS:
         return ""
     if condition is None or condition["status"] == "True":
         return ""
-    verb = "is not" if condition["status"] == "False" else "may not be"
-    return f"{verb} enforced: {condition['message']}"
+    return unenforced_text(condition, partly_enforced_condition(quota))
 
 
 def only_warns(quota: RawAnyQuota) -> bool:

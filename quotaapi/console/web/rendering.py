@@ -33,6 +33,7 @@ from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.model.grant_effects import more_phrase, more_text
 from quotaapi.console.model.limits import (
     applied_budgets,
+    budgets_beside,
     declared_budgets,
     is_requestable,
     tightest_budgets,
@@ -169,6 +170,7 @@ _TEMPLATES.filters.update(
     amount_phrase=amount_phrase,
     amounts=amounts_words,
     budgets=lambda quotas, now: tightest_budgets(applied_budgets(quotas, now)),
+    budgets_beside=budgets_beside,
     budget_unit=unit_suffix,
     canonical_name=canonical_name,
     change=change_text,

@@ -20,6 +20,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from admission.enforcement.condition import judge
+from admission.enforcement.enforced_part import enforced_part
 from admission.quota.model.selection import Selection, Selectors
 from admission.quota.write_rules import readiness
 from admission.quota.write_rules.namespace_change import NamespaceChange, NamespaceRemoval
@@ -234,6 +235,7 @@ class _Selections:
         selected = self._selected_namespaces(seen)
         for record in quotas:
             quota = record.object()
+            partly = None
             if record.key in faults:
                 ready = faults[record.key]
                 enforced = ready
@@ -244,7 +246,8 @@ class _Selections:
                 verdict = judge(quota, selected.get(record.key, {}), metering)
                 ready = readiness.APPLIED
                 enforced = verdict._asdict()
-            if (change := readiness.ReadinessChange(record.key, quota, ready, enforced)).is_needed:
+                partly = enforced_part(quota, verdict, selected.get(record.key, {}), metering)
+            if (change := readiness.ReadinessChange(record.key, quota, ready, enforced, partly)).is_needed:
                 await self._write(change)
                 has_reported = True
             await pause()

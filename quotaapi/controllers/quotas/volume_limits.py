@@ -6,6 +6,7 @@ The condition is stored, so that kubectl, the plugin, the web UI and the quota's
 import asyncio
 from collections.abc import Sequence
 
+from admission.enforcement.enforced_part import enforced_part_of_bound
 from admission.enforcement.verdict import combined
 from admission.enforcement.volume_checks import uncharged_volumes, volume_metrics
 from admission.quota.write_rules.readiness import ReadinessChange
@@ -34,7 +35,8 @@ def volume_limits(context: ControllerContext) -> Controller:
             quota = record.object()
             problems = uncharged_volumes(quota, limited_metrics(quota["spec"]), known)
             enforced = combined(problems)._asdict() if problems else None
-            if (change := ReadinessChange(record.key, quota, None, enforced)).is_needed:
+            partly = enforced_part_of_bound(quota, combined(problems), known) if problems else None
+            if (change := ReadinessChange(record.key, quota, None, enforced, partly)).is_needed:
                 await writer.write_ledgers(change)
             await asyncio.sleep(0)
 

@@ -120,4 +120,4 @@ def test_a_machine_type_can_be_taken_out_of_a_quota(project: Project, verb: str)
     stored = project.cluster.get("squota", "trial", "-n", project.quota_namespace)
     assert stored["spec"]["machineTypes"] == ["small"]
     told = project.as_admin("create", "-f-", stdin=gpu_shoot)
-    assert mentions(told, "Forbidden", "spec.cloud.aws.workers[0].machineType"), told
+    assert mentions(told, "Forbidden", "doesn't allow the machine type", "small"), told

@@ -1,6 +1,6 @@
 """Runs the admission plugin ChildQuotas against quotas in memory."""
 
-from collections.abc import Collection, Set
+from collections.abc import Collection, Mapping, Set
 from typing import cast
 
 from admission.attributes import Attributes, CreateAttributes, UpdateAttributes
@@ -39,6 +39,9 @@ class Department:
 
     def share(self, quota: QuotaView) -> Share:
         return Share(quota)
+
+    async def descendants_in(self, _quota: QuotaRef, _namespaces: Mapping[str, Object]) -> dict[QuotaRef, set[str]]:
+        return {}
 
     async def selected_by_unready(self, _parent: QuotaRef, children: Set[str]) -> dict[str, set[str]]:
         stored = {view_of(quota).key for quota in self._stored}

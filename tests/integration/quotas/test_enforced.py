@@ -197,7 +197,7 @@ async def test_each_namespace_learns_only_whether_it_is_left_out_itself(api: Api
 
     message = await becomes(api, "False", "NamespacesNotMetered")
     [warning] = created.warnings
-    assert mentions(warning, "not enforced", go_quote(message).strip('"'))
+    assert mentions(warning, "partly enforced", go_quote(message).strip('"'))
     assert mentions(message, "blue-b", "many-00", "many-08", "4 more", "kube-system")
     assert not mentions(message, "blue-a")
     assert (await applied(api, "blue-a"))["status"] == "True"
@@ -267,7 +267,7 @@ async def test_a_child_is_told_no_namespace_outside_its_parent(api: Api, clock: 
     [missing_parent] = orphan.warnings
     assert mentions(missing_parent, "spec.parentRef", "garden-trial/quota")
     [warning] = created.warnings
-    assert mentions(warning, "not enforced", message)
+    assert mentions(warning, "partly enforced", message)
     assert mentions(message, "`kubectl label --overwrite namespace blue-b metered=true`")
     await api.request("DELETE", QUOTA)
 

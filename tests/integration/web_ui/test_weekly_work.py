@@ -178,7 +178,7 @@ def test_the_export_has_each_object_once_with_plain_numbers(site, user) -> None:
 
     assert sorted(row["Name"] for row in rows) == ["data", "node-0", "trainer-0", "training"]
     assert [rows[0][title] for title in ("Type", "In", "Pending CPUs")] == ["pod", "training", "0.25"]
-    assert {row["Owner"] for row in rows} == {ADMIN}
+    assert {row["Creator"] for row in rows} == {ADMIN}
 
 
 def test_the_bindings_and_requests_of_a_quota_are_sorted_and_exported(site) -> None:

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from admission.enforcement.condition import judge
+from admission.enforcement.enforced_part import enforced_part
 from admission.enforcement.meter_checks import named_clusters
 from admission.enforcement.metering import Metering, MeterState, quota_key
 from admission.enforcement.verdict import MAX_NAMED, Verdict, combined
@@ -147,6 +148,33 @@ def test_an_overdue_eviction_only_affects_its_own_quota(overdue, with_claims, re
     quota["spec"]["budget"] = {"metrics": {"requests.cpu": "10"}, "whenSpent": "Evict"}
 
     assert judge(quota, {}, metering).reason == reason
+
+
+@pytest.mark.parametrize(
+    ("meter", "metrics", "namespaces", "limited"),
+    [
+        (a_meter_state(), ["requests.cpu", "count/secrets"], ["shop"], "requests.cpu"),
+        (a_meter_state(), ["requests.cpu"], ["shop", "kube-system"], "requests.cpu"),
+        (a_meter_state(), ["requests.cpu"], ["kube-system"], ""),
+        (a_meter_state(), ["count/secrets"], ["shop"], ""),
+        (a_meter_state(), ["requests.cpu"], ["shop"], ""),
+        (a_meter_state("Warn"), ["requests.cpu"], ["shop"], ""),
+        (a_meter_state("Warn"), ["requests.cpu", "example.com/licenses"], ["shop"], "example.com/licenses"),
+        (a_meter_state(reason="EmergencySwitch"), ["requests.cpu"], ["shop"], ""),
+    ],
+)
+def test_a_quota_is_partly_enforced_if_it_has_a_fault_and_still_refuses(meter, metrics, namespaces, limited) -> None:
+    metering = Metering({"pods": meter}, has_profiles=False, now=NOW)
+    quota = a_quota(scope="shared", metrics=dict.fromkeys(metrics, "1"), selects={})
+    selected = {name: a_core("Namespace", name) for name in namespaces}
+
+    def still_limited() -> list[str]:
+        condition = enforced_part(quota, judge(quota, selected, metering), selected, metering)
+        return [metric for metric in metrics if metric in condition["message"]] if condition else []
+
+    assert still_limited() == limited.split()
+    quota["spec"]["action"] = "Warn"
+    assert not still_limited()
 
 
 def test_a_meter_that_only_warns_does_not_hide_another_fault() -> None:

@@ -170,6 +170,9 @@ QUOTA_COLUMN = Column("Quota", lambda obj, _header: str(quota_of(obj)), descript
 ENFORCED = "Enforced"
 """The condition that reports whether a quota with a selector really refuses excess usage. Only the server sets it."""
 
+PARTLY_ENFORCED = "PartlyEnforced"
+"""The condition that says what a quota still limits while `Enforced` is False. It is either True or absent."""
+
 CANNOT_EVICT = "CannotEvict"
 """A reason for the `Enforced` condition. It means that the meter lacks permission to evict running pods. New
 pods are still refused as usual.
@@ -191,6 +194,16 @@ NO_LIMITS = "NoLimits"
 def enforced_condition(obj: ReadOnlyObject | None) -> Object | None:
     """Returns the condition `Enforced` of a Quota or AppliedQuota, or None if it has none."""
     return find_condition(at(obj, "status"), ENFORCED)
+
+
+def partly_enforced_condition(obj: ReadOnlyObject | None) -> Object | None:
+    """Returns the condition `PartlyEnforced` of a Quota or AppliedQuota, or None if it has none."""
+    return find_condition(at(obj, "status"), PARTLY_ENFORCED)
+
+
+def enforcement_conditions(obj: ReadOnlyObject) -> list[Object]:
+    """Returns those of the conditions `Enforced` and `PartlyEnforced` that a Quota has."""
+    return list(filter(None, (enforced_condition(obj), partly_enforced_condition(obj))))
 
 
 STATUS = Column(

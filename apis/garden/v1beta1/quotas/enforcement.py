@@ -20,6 +20,7 @@ from apis.garden.v1beta1.common.fields import (
     enforced_condition,
     is_denying,
     is_known,
+    partly_enforced_condition,
     some_names,
 )
 from apis.garden.v1beta1.common.metric_names import CANONICAL, CLAIM_COUNT, COST, canonical_name
@@ -72,6 +73,24 @@ def enforcement_of(quota: ReadOnlyObject, *, is_bound: bool | None = True) -> Ob
     if is_bound is None and status == "True":
         status, reason, message = _BINDINGS_HIDDEN
     return {"status": status, "reason": reason, "message": message}
+
+
+def is_partly_enforced(quota: ReadOnlyObject) -> bool:
+    """Reports whether a Quota or AppliedQuota still limits something, although it doesn't count as enforced."""
+    enforced = enforcement_of(quota) or {}
+    if enforced.get("status") != "False":
+        return False
+    cannot_evict = applies_through_bindings(quota) and enforced["reason"] == CANNOT_EVICT
+    return bool(cannot_evict or enforced_despite_warn(quota) or partly_enforced_condition(quota))
+
+
+def unenforced_text(enforced: ReadOnlyObject, partly: ReadOnlyObject | None) -> str:
+    """Describes the conditions `Enforced`, which isn't True, and `PartlyEnforced`. The text follows a quota's name."""
+    if enforced["status"] != "False":
+        return f"may not be enforced: {enforced['message']}"
+    if partly:
+        return f"is only partly enforced: {enforced['message']}; {partly['message']}"
+    return f"is not enforced: {enforced['message']}"
 
 
 def applies_through_bindings(quota: ReadOnlyObject) -> bool:

@@ -16,6 +16,7 @@ from apis.garden.v1beta1.common.fields import (
     ENFORCED,
     IN_USE,
     NEAR_LIMIT,
+    PARTLY_ENFORCED,
     PROTECTED,
     STATUS,
     enforced_condition,
@@ -100,6 +101,7 @@ def _volume_index(quota: Object) -> tuple[str, ...]:
     values = [metric for metric in limited_metrics(quota.get("spec")) if metric.startswith(STORAGE)]
     if condition := enforced_condition(quota):
         values.append(text_at(condition, "status"))
+        values.append(f"generation {at(quota, 'metadata', 'generation')}")  # Any edit can change `PartlyEnforced`.
     return tuple(values)
 
 
@@ -199,7 +201,9 @@ def _lost_selection(new: Object, old: Object) -> Iterator[FieldError]:
 
 def _without_usage(quota: Object) -> Object:
     status = dict_at(quota, "status")
-    own = (NEAR_LIMIT, ENFORCED) if selector_of(quota) is None else (NEAR_LIMIT, READY, ENFORCED)
+    own = [NEAR_LIMIT, ENFORCED, PARTLY_ENFORCED]
+    if selector_of(quota) is not None:
+        own.append(READY)
     conditions = [other for other in status.get("conditions") or () if other.get("type") not in own]
     return {**quota, "status": {**status, "used": None, "budget": None, "conditions": conditions}}
 

@@ -198,11 +198,11 @@ async def read_summaries(
 
 
 async def _shared_quotas(session: Session) -> dict[QuotaRef, RawQuota]:
-    """Returns all shared Quotas with their current spending, or none if the user may not read the cluster's usage."""
+    """Returns the shared Quotas that have namespaces, with their spending, if the user may read the cluster's usage."""
     usage = await if_allowed(read_usage(session, UsageQuery(BY_QUOTA)))
     if usage is None or usage.subject:
         return {}
-    quotas = (row.body["quota"] for row in usage.rows if "quota" in row.body)
+    quotas = (row.body["quota"] for row in usage.rows if "quota" in row.body and row.body.get("namespaceCount") != 0)
     return {QuotaRef.to(quota): quota for quota in quotas if is_shared(quota)}
 
 

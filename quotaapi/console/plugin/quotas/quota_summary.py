@@ -8,6 +8,7 @@ from typing import Final
 from apis.garden.v1beta1.common.fields import Action, some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.metric_nouns import amount_phrase
+from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.quotas.quotarequest_conditions import PENDING
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -175,14 +176,19 @@ def _subtitle(summary: QuotaSummary) -> str:
 def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
     """Returns the lines to print below the quotas, about things that need the administrator's attention.
 
-    One line lists the namespaces that exceed their own limits, and another lists the pending quota requests.
-    A line is left out if its list is empty.
+    They list the namespaces that exceed their own limits, the child quotas without a namespace, and the pending
+    quota requests. A line is left out if its list is empty.
     """
     limits = applied_limits(applied for summary in quotas for applied in summary.applied or ())
     over = {limit.namespace for limit in limits if limit.namespace and limit.level == "over"}
     requests = (request for summary in quotas for request in summary.requests)
     pending = {full_name(request) for request in requests if request["status"]["phase"] == PENDING}
-    lists = {"Namespaces over a limit": over, "Pending requests": pending}
+    stranded = {full_name(summary.quota) for summary in quotas if summary.applied == [] and parent_of(summary.quota)}
+    lists = {
+        "Namespaces over a limit": over,
+        "Child quotas that apply to no namespace": stranded,
+        "Pending requests": pending,
+    }
     return [f"{title}: {some_names(names)}" for title, names in lists.items() if names]
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
+from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.metric_nouns import metric_noun
 from quotaapi.console.plugin.output.view import Row, View, note
@@ -23,6 +24,8 @@ def print_tree(view: View, tree: Tree) -> None:
     for branch in tree.branches:
         if outside := branch.usage.outside_children:
             view.remark(f"No child quota of {branch.name} covers {outside.name}.")
+    if stranded := [branch.name for branch in tree.branches if branch.is_stranded]:
+        view.remark(f"Child quotas that apply to no namespace: {some_names(stranded)}.")
     if tree.currency and any(row["Metric"] in (COST, f"budget:{COST}") for row in rows):
         note(f"cost is in {tree.currency}/h, and budget:cost is in {tree.currency}.")
 

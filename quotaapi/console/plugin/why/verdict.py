@@ -10,6 +10,7 @@ from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.refusal_causes import (
     BUDGET_SPENT,
     NO_NEXT_STEPS,
+    NOTE,
     OBJECTION,
     RESOURCE_OMITTED,
     ExceededLimit,
@@ -92,6 +93,8 @@ class Verdict:
         """Returns the verdict as a QuotaReview's status, with extra fields. It is only `allowed` if that is certain."""
         # Several objects can meet the same spent budget, a few milliseconds of spending apart.
         causes = list({_identity(cause): cause for cause in self.causes}.values())
+        if not shortages_of(causes):  # The file makes room for an object that was refused on its own.
+            causes = [cause for cause in causes if cause.get("reason") != NOTE]
         fields = asdict(self) | {
             "causes": causes,
             "reason": refusal_message(shortages_of(causes), objections_of(causes)),

@@ -63,7 +63,7 @@ def charged_columns(
         TableColumn("name", "Name", name),
         TableColumn("type", "Type", lambda row: Cell(row.type), shown=False),
         TableColumn("namespace", "Namespace", lambda row: namespace_cell(row.namespace), shown=show_namespace),
-        TableColumn("owner", "Owner", lambda row: Cell(row.owner)),
+        TableColumn("owner", "Creator", lambda row: Cell(row.owner)),
         TableColumn("place", "In", lambda row: Cell(row.place), shown=False),
         *([_BINDING] if not rows or any(row.binding for row in rows) else ()),
         *amounts,

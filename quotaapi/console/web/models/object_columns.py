@@ -5,7 +5,12 @@ from typing import Any, Final
 
 from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
-from apis.garden.v1beta1.quotas.enforcement import COUNTED_BY_CLIENTS, enforced_despite_warn, enforcement_of
+from apis.garden.v1beta1.quotas.enforcement import (
+    COUNTED_BY_CLIENTS,
+    enforced_despite_warn,
+    enforcement_of,
+    is_partly_enforced,
+)
 from apis.garden.v1beta1.quotas.quotarequest_conditions import outcome_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -58,8 +63,13 @@ def _exported(title: str, *path: str) -> TableColumn[Any]:
     return TableColumn(path[-1], title, lambda row: Cell(text_at(row, *path)), shown=False)
 
 
-def enforcement(quota: RawAnyQuota) -> Cell:
-    """Returns a badge for a quota that is not enforced, or may not be. Any other quota gets an empty cell."""
+def enforcement(quota: RawAnyQuota, *, is_stranded: bool = False) -> Cell:
+    """Returns a badge for a quota that is not enforced, or may not be. Any other quota gets an empty cell.
+
+    Set `is_stranded` for a child quota that applies to no namespace.
+    """
+    if is_stranded:
+        return Cell("Applies to nothing", level="near")
     condition = enforcement_of(quota)
     if condition and condition.get("reason") == COUNTED_BY_CLIENTS:
         return Cell("Depends on claims")
@@ -69,6 +79,8 @@ def enforcement(quota: RawAnyQuota) -> Cell:
         return Cell("Partly enforced" if enforced_despite_warn(quota) else "Only warns")
     if condition and condition.get("reason") == CANNOT_EVICT:
         return Cell("Cannot evict", level="near")
+    if is_partly_enforced(quota):
+        return Cell("Partly enforced", level="near")
     return _ENFORCEMENT[condition["status"]] if condition else Cell()
 
 

@@ -13,6 +13,7 @@ from apis.meta.values import Object
 from quotaapi.console.client.calls import ConsoleError, if_allowed, new_object
 from quotaapi.console.model.review import Answer
 from quotaapi.console.readers import quota_reader
+from quotaapi.console.text.display import missing_quotas
 from quotaapi.console.web.models.fit.needs import needs_of_review
 from quotaapi.console.web.models.form_fields import Form, integer, name_suffix
 from quotaapi.console.web.readers import pickers, verdicts
@@ -38,7 +39,14 @@ async def cluster(visit: Visit) -> Screen:
     sees_profiles = bool(offers) or await visit.may("list", "cloudprofiles")
     must_choose = not verdicts.are_alike(bindings.values())
     return Screen(
-        "fit", bindings=bindings, must_choose=must_choose, offers=offers, sees_profiles=sees_profiles, **answer
+        "fit",
+        bindings=bindings,
+        stored_bindings=stored,
+        missing=[] if applied is None else missing_quotas(stored, applied),
+        must_choose=must_choose,
+        offers=offers,
+        sees_profiles=sees_profiles,
+        **answer,
     )
 
 

@@ -21,7 +21,7 @@ from quotaapi.console.model.headroom import headroom_of
 from quotaapi.console.model.limits import AppliedBudget, applied_budgets, applied_limits
 from quotaapi.console.model.review import Answer
 from quotaapi.console.readers import quota_reader
-from quotaapi.console.text.display import unenforced
+from quotaapi.console.text.display import missing_quotas, unenforced
 from quotaapi.console.web.models.fit import questions
 from quotaapi.console.web.models.fit.admission import under_meter, under_resource_quotas
 from quotaapi.console.web.models.fit.needs import needs_of_review
@@ -61,7 +61,9 @@ async def amounts(visit: Visit) -> Screen:
         bindings=bindings if bound else {},
         default_binding=next(iter(bindings), "") if verdicts.are_alike(bindings.values()) else _UNCHOSEN,
         unless_local=_UNLESS_LOCAL if _local_metrics(applied) else "",
-        has_bindings=bool(stored),
+        stored_bindings=stored,
+        missing=missing_quotas(stored, applied),
+        needs_binding=len(bindings) < len(stored) or bool(_restricted(applied)),
         **answer,
     )
 

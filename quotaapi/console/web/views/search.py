@@ -84,7 +84,7 @@ _QUOTA_COLUMNS = (
 )
 _OWNER_COLUMNS = (
     TableColumn[tuple[str, int]](
-        "name", "Owner", lambda row: Cell(row[0], link=f"/usage?{urlencode({'within': f'creator={row[0]}'})}")
+        "name", "Creator", lambda row: Cell(row[0], link=f"/usage?{urlencode({'within': f'creator={row[0]}'})}")
     ),
     TableColumn[tuple[str, int]]("count", "Clusters", lambda row: Cell(str(row[1]), Decimal(row[1])), "number"),
 )

@@ -10,7 +10,7 @@ from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS, secret_of
 from apis.garden.v1beta1.metering.meter import PODS
 from apis.garden.v1beta1.quotas.budget import limited_metrics
-from apis.garden.v1beta1.quotas.enforcement import enforcement_of
+from apis.garden.v1beta1.quotas.enforcement import enforcement_of, is_partly_enforced
 from apis.garden.v1beta1.quotas.quota import selector_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
 from apis.garden.v1beta1.wire.meter import RawMeter
@@ -71,6 +71,7 @@ async def quota_detail(visit: Visit) -> Screen:
         trees=[(tree, await visit.may("divide", "quotas", *tree.root.key)) for tree in trees],
         may_divide=await _may_divide(visit, quota),
         quota=fullness,
+        is_partly_enforced=bindings != [] and is_partly_enforced(quota),
         enforced=enforced or {"status": "Unknown", "message": ""},
         in_use=found.usage.total if found.usage and is_shared(quota) else None,
         budget_charts=await budget_charts.of_budgets(visit, fullness.budgets),

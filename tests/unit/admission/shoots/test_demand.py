@@ -60,11 +60,10 @@ def test_a_type_that_was_not_there_is_no_reduction() -> None:
     assert not is_reduction(shoot_with(a_worker(machineType="m4.xlarge", autoScalerMax=0)), old)
 
 
-def test_machine_types_off_the_list_are_named_by_field() -> None:
+def test_machine_types_off_the_list_are_found_by_worker_group() -> None:
     shoot = shoot_with(a_worker(), a_worker("b", machineType="p2.xlarge"))
-    assert [str(error) for error in forbidden_machine_types(shoot, None, {"m4.large"})] == [
-        'spec.cloud.aws.workers[1].machineType: Unsupported value: "p2.xlarge": supported values: "m4.large"'
-    ]
+    (pool,) = forbidden_machine_types(shoot, None, {"m4.large"})
+    assert (pool.name, pool.machine_type) == ("b", "p2.xlarge")
 
 
 def test_a_pool_off_the_list_may_stay_and_shrink() -> None:

@@ -6,7 +6,7 @@ from admission.quota.write_rules.binding_change import ONE_PER_SCOPE
 from apis.garden.v1beta1.gardener.secretbindings import ALLOW_MISSING
 from apis.meta.errors import StatusError
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
-from tests.helpers.in_process.two_quotas import MACHINE_TYPE, PER_NAMESPACE, SECRET, SECRET_USAGE, with_two_quotas
+from tests.helpers.in_process.two_quotas import PER_NAMESPACE, SECRET, SECRET_USAGE, with_two_quotas
 from tests.helpers.objects import builders
 from tests.helpers.objects.builders import a_shoot
 from tests.helpers.status_errors import exceeded_limits, raises_status
@@ -37,7 +37,7 @@ def test_a_machine_type_outside_the_quotas_list_is_refused(simulator: QuotaSimul
     quota["spec"]["machineTypes"] = ["large"]
     simulator.put(quota)
 
-    with raises_status(403, "garden-trial/project", MACHINE_TYPE, causes=[("", "Objection")]):
+    with raises_status(403, "garden-trial/project", 'worker group "worker"', causes=[("", "Objection")]):
         simulator.put(a_shoot())
 
 
@@ -150,7 +150,7 @@ def test_a_shoot_keeps_its_type_under_a_new_quota_that_forbids_it_and_cannot_gro
 
     simulator.put(builders.a_binding(quotas=["secret", "strict"]))
 
-    with raises_status(403, "garden-trial/strict", MACHINE_TYPE, "small", "large"):
+    with raises_status(403, "garden-trial/strict", 'worker group "worker"', "small", "large"):
         simulator.put(a_shoot(machines=3))
     simulator.put(a_shoot(machines=1))
     usage = simulator.get("garden.sapcloud.io/quotausages/garden-dev/garden-trial.strict")
