@@ -246,6 +246,9 @@ QUOTA_REQUEST = Resource(
     server_status=frozenset(_STATUS.fields),
     initial_status=_initial_status,
     rules=bounded(_rules),
+    nonempty_spec={
+        "expirationTime": "give a time such as 2030-01-01T12:00:00Z, or omit the field for a grant without an end"
+    },
     warnings=_warnings,
     selectable_fields={
         "spec.quotaRef.namespace": lambda obj: quota_of(obj).namespace,
