@@ -207,6 +207,16 @@ def test_a_new_price_goes_before_the_first_row_that_would_hide_it(site, prices, 
     assert [price["perHour"] for price in stored] == order
 
 
+@pytest.mark.parametrize("more", [{}, {"Node labels 4": "spot=true"}])
+def test_a_price_without_a_metric_asks_for_one(prices, more) -> None:
+    prices.fill({"Price per hour 4": "1", **more})
+
+    prices.press("Save")
+
+    assert mentions(prices.error_at("Metric 4"), "metric", "requests.cpu")
+    assert "the last price" not in prices.text()
+
+
 def test_the_prices_of_pods_only_take_the_metrics_of_pods(prices) -> None:
     offered = set(prices.choices("Metric 4"))
     assert {"requests.cpu", "requests.memory", GPU, "pods"} <= offered

@@ -16,7 +16,7 @@ from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.values import Object
 from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
-from tests.helpers.objects.builders import a_binding, a_shoot, an_object
+from tests.helpers.objects.builders import a_binding, a_claim, a_request, a_shoot, an_object
 from tests.helpers.status_errors import raises_status
 
 Keys = tuple[str | int, ...]
@@ -410,6 +410,56 @@ async def test_empty_lists_and_maps_are_values() -> None:
     await rig.create(example("Quota", spec={"scope": "shared", "metrics": {}, "namespaceSelector": selector}))
 
     assert rig.stored("a")["spec"]["namespaceSelector"] == selector
+
+
+END = "2099-01-01T00:00:00Z"
+EXPIRING = {
+    "QuotaClaim": a_claim("a", namespace=NAMESPACE, binding=None, expirationTime=END),
+    "QuotaRequest": a_request(name="a", namespace=NAMESPACE, metrics={"cpu": "1"}, until=END),
+}
+
+
+@pytest.mark.parametrize("kind", EXPIRING)
+@pytest.mark.parametrize("value", [None, ""])
+async def test_an_empty_expiration_time_is_refused(kind, value) -> None:
+    empty = emptied(EXPIRING[kind], "spec", "expirationTime", value=value)
+    rig = Rig(KINDS[kind])
+
+    for way, send in CREATES.items():
+        assert await outcome(send(rig, empty)) == (422, {"spec.expirationTime"}), way
+    await apply(rig, EXPIRING[kind])
+    for way, send in UPDATES.items():
+        code, fields = await outcome(send(rig, empty))
+        assert (code, "spec.expirationTime" in fields) == (403, True), way
+
+    assert rig.stored("a")["spec"]["expirationTime"] == END
+
+
+@pytest.mark.parametrize("kind", EXPIRING)
+async def test_an_object_without_an_end_may_repeat_its_empty_expiration_time(kind) -> None:
+    manifest = emptied(EXPIRING[kind], "spec", "expirationTime")
+    rig = await stored_earlier(manifest)
+
+    for number, (way, send) in enumerate(UPDATES.items()):
+        labelled = manifest | {"metadata": manifest["metadata"] | {"labels": {"update": str(number)}}}
+        assert await outcome(send(rig, labelled)) == (200, set()), way
+
+
+async def test_a_merge_patch_removes_the_end_of_a_claim() -> None:
+    rig = Rig(KINDS["QuotaClaim"])
+    await rig.create(as_kubectl_applies(EXPIRING["QuotaClaim"]))
+
+    await rig.patch("a", merging({"spec": {"expirationTime": None}}))
+
+    assert "expirationTime" not in rig.stored("a")["spec"]
+
+
+@pytest.mark.parametrize("condition", [{"nodeLabels": {"pool": "spot"}}, {"cluster": "east"}])
+@pytest.mark.parametrize("metric", [{}, {"metric": ""}])
+async def test_a_price_without_a_metric_is_only_refused_for_that(metric, condition) -> None:
+    meter = example("Meter", spec={"namespaceSelector": {}, "prices": [{"perHour": "1", **metric, **condition}]})
+
+    assert await outcome(Rig(KINDS["Meter"]).create(meter)) == (422, {"spec.prices[0].metric"})
 
 
 async def test_in_a_merge_patch_null_removes_a_field() -> None:
