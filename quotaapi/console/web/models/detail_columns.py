@@ -65,7 +65,9 @@ def _budget_cell(metric: str, row: Fullness) -> Cell:
     if budget is None:
         return Cell()
     note = budget.forecast if budget.falls_short else ""
-    return Cell(f"{budget.spent} of {budget.hard}", budget.use.unit.number(budget.use.spent), note=note)
+    unit = budget.use.unit
+    hundredths = budget.use.spent - budget.use.spent % (unit.nanos // 100)
+    return Cell(f"{budget.spent} of {budget.hard}", unit.number(hundredths), note=note)
 
 
 def refusal_columns(today: date, *, namespace: bool) -> Sequence[TableColumn[Refusal]]:

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from apis.garden.v1beta1.common.amounts import in_one_unit, readable, shown_amount
+from apis.garden.v1beta1.common.amounts import in_one_unit, readable, refused_amount, shown_amount
 from apis.garden.v1beta1.common.fields import amounts_text, usage_text
 from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
 from apis.garden.v1beta1.register import BY_KIND, SHOOT_LIMIT_RANGE
@@ -45,6 +45,29 @@ from tests.helpers.objects.prepared import faults, settle
 )
 def test_an_amount_is_displayed_with_a_readable_suffix(metric: str, text: str, expected: str) -> None:
     assert readable(metric, text) == expected
+
+
+@pytest.mark.parametrize(
+    ("quantity", "shown"),
+    [
+        ("0.12208", "~0.12"),
+        ("1234.5678", "~1234.57"),
+        ("0.0416667", "~0.042"),
+        ("0.000123456", "~0.00012"),
+        ("0.0999999", "~0.10"),
+        ("0.0125", "0.0125"),
+        ("12.125", "12.125"),
+        ("-0.12208", "~-0.12"),
+    ],
+)
+def test_money_has_few_digits_everywhere(quantity: str, shown: str) -> None:
+    assert readable("cost", quantity) == shown
+    assert shown_amount("cost", nanos_of(quantity)) == shown
+    assert in_one_unit("cost", Quantity.parse("2"), nanos_of(quantity)) == ["2.00", shown]
+
+
+def test_a_refusal_shows_a_cost_that_only_just_exceeds_its_limit() -> None:
+    assert refused_amount("cost", nanos_of("0.12008"), "DecimalSI") == "0.12008"
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,6 @@
 """What Corrections do to bills and budgets. Each test starts at noon on 29 January."""
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from decimal import Decimal
 
 import pytest
@@ -13,6 +13,9 @@ from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
 from quotaapi.console.exports.bill_export import exported
 from quotaapi.console.model.bill_values import parse_bill
+from quotaapi.console.plugin.bill.report import _rounded, amount_text
+from quotaapi.console.web.models.bill_columns import group_columns
+from quotaapi.console.web.models.tables import Cell
 from quotaapi.quotaserver.ledger_indexes import LEDGERS_BY_QUOTA
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.registry_rig import USER
@@ -471,6 +474,59 @@ async def test_a_full_refund_is_shown_as_it_was_entered(world: World, spent: str
         assert rounded_corrections((await world.bill(JANUARY))["laterCorrections"]) == ["-153.98"]
     else:
         assert rounded_sum([row for row in (await world.bill())["rows"] if row["name"] == "shop"]) == 0
+
+
+def amounts_by_correction(bill: Object, metric: str) -> Iterator[dict[tuple[str, str], Decimal]]:
+    """Yields each correction's amount by its row's name and its own: in the web UI, the plugin and the CSV file."""
+    parsed = parse_bill(bill)
+    keys = [(row.name, row.correction_name) for row in parsed.rows if row.correction]
+    column = next(column for column in group_columns(parsed, [metric], Cell) if column.key == metric)
+    header, *lines = exported(parsed)
+    position = next(index for index, title in enumerate(header) if title.removeprefix("exclusive ").startswith(metric))
+    for texts in (
+        [column.cell(row).text for row in parsed.rows if row.correction],
+        [
+            amount_text(nanos, parsed.unit(metric))
+            for row, nanos in zip(parsed.rows, _rounded(parsed, metric), strict=False)
+            if row.correction
+        ],
+        [line[position] for line in lines if line[header.index("correction")]],
+    ):
+        yield {key: Decimal(text.replace(",", "")) for key, text in zip(keys, texts, strict=True)}
+
+
+@pytest.mark.parametrize("metric", ["cost", "example.com/seats"])
+@pytest.mark.parametrize("undone_after", [0, 1], ids=["at once", "a day later"])
+@pytest.mark.parametrize("refunded_after", [0, 4], ids=["in the same month", "in the next month"])
+async def test_a_refund_and_its_undo_show_the_same_amount(
+    world: World, refunded_after: int, undone_after: int, metric: str
+) -> None:
+    await world.have(a_quota(name="a", scope="shared", metrics={metric: "1M"}, selects={"team": "a"}))
+    for namespace, amount in (("shop", "55401.581"), ("web", "10.003"), ("lab", "20.002")):
+        await world.create_namespace(namespace, "", team="a")
+        await world.have(a_claim(metrics={metric: amount}, namespace=namespace, binding=None))
+    world.wait(hours=1)
+    for namespace in ("shop", "web", "lab"):
+        await world.delete("quotaclaims", namespace, "claim")
+    world.wait(days=refunded_after)
+    for namespace, amount in (("shop", "-55401.59"), ("web", "-10.01"), ("lab", "-20.01")):
+        await create(world, namespace, {"namespace": namespace, "date": DAY, "metrics": {metric: amount}})
+    world.wait(days=undone_after)
+
+    await create(world, "undo", {"undoes": "shop"})
+
+    month = f"{FEBRUARY if refunded_after else JANUARY}&metrics={metric}"
+    for query in ("", "groupBy=label:team", "groupBy=quota", "interval=day", *["groupBy=item"] * (metric == "cost")):
+        bill = await world.bill(f"{month}&{query}")
+        for shown in amounts_by_correction(bill, metric):
+            undos = {row: amount for (row, name), amount in shown.items() if name == "undo"}
+            assert {row: -shown[row, "shop"] for row in undos} == undos, query
+            assert max(undos.values()) == Decimal("55401.59"), query
+        if metric == "cost" and query != "groupBy=quota":
+            assert rounded_sum(bill["rows"]) == Decimal(bill["total"]["roundedCost"]), query
+    by_day = f"from=2026-01-01&metrics={metric}&interval=day"
+    pages = await world.pages("bills", f"{by_day}&limit=1")
+    assert [row for page in pages for row in page["rows"]] == (await world.bill(by_day))["rows"]
 
 
 async def test_a_refund_gives_up_a_cent_if_no_other_row_can_take_it(world: World) -> None:
