@@ -298,4 +298,4 @@ def metric_heading(metric: str, unit: PlainUnit, among: Sequence[str] = ()) -> s
 
 def amount_text(nanos: int, unit: PlainUnit) -> str:
     """Formats spending with two decimals and without commas, so that scripts can read it."""
-    return f"{unit.number(unit.rounded(nanos)):.2f}"
+    return f"{unit.number(unit.rounded_change(nanos)):.2f}"

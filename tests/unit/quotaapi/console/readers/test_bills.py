@@ -234,6 +234,12 @@ def test_line_items_can_be_recomputed_even_on_a_narrow_terminal() -> None:
     ]
 
 
+def test_half_a_cent_is_rounded_alike_in_a_credit_and_its_undo() -> None:
+    unit = parse_bill(CORRECTED).unit("cost")
+
+    assert [report.amount_text(nanos, unit) for nanos in (-1_005_000_000, 1_005_000_000)] == ["-1.01", "1.01"]
+
+
 def test_an_empty_remainder_is_left_out() -> None:
     credit = {"name": "", "spent": {"cost": "-1"}, "correction": CORRECTION}
     bill = parse_bill(a_bill(groupBy="workload", rows=[{"name": "", "spent": {"cost": "0"}}, credit]))
