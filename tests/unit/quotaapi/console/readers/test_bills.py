@@ -269,7 +269,7 @@ def test_focus_has_a_price_for_all_usage_and_marks_the_correction_of_an_earlier_
     [
         ("machine hours", "Machine-Hours"),
         ("load balancer hours", "Load Balancer-Hours"),
-        ("100 GiB hours", "100 GiB-Hours"),
+        ("100 GiB hours", "100 GiB Hours"),
         ("kB hours", "KB-Hours"),
     ],
 )
