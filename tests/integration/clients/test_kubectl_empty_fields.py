@@ -8,7 +8,7 @@ from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.fieldmanager.apply import LAST_APPLIED
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_binding, a_meter, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_profile, a_quota, a_shoot, a_worker, an_object
 
 pytestmark = [pytest.mark.integration, pytest.mark.kubectl, pytest.mark.slow]
 
@@ -39,6 +39,10 @@ CASES = {
     "quotas": (lambda name: a_binding(namespace=name, quotas=["q"], quota_namespace=name), ("quotas",)),
     "max": (limit_range, ("spec", "limits", 0, "max")),
     "class": (lambda name: a_profile(name=name, machines={"gpu": GPU}), (*MACHINE, "storage", "class")),
+    "end": (
+        lambda name: a_claim(namespace=name, binding=None, expirationTime="2099-01-01T00:00:00Z"),
+        ("spec", "expirationTime"),
+    ),
     "per": (meter, ("spec", "prices", 0, "per")),
 }
 
