@@ -19,7 +19,7 @@ from apis.garden.v1beta1.common.fields import (
     PARTLY_ENFORCED,
     PROTECTED,
     STATUS,
-    enforced_condition,
+    enforcement_conditions,
     metric_name_errors,
     protection_index,
     usage_text,
@@ -54,7 +54,7 @@ _SELECTOR = "spec.namespaceSelector"
 
 NOT_READY = "NotReady"
 VOLUME_INDEX = "volumes"
-"""The index of the quotas without a selector that limit a volume class, or still have an `Enforced` condition."""
+"""The index of the quotas without a selector that limit a volume class, or still have a condition about that."""
 
 SELECTOR_INDEX = "selector"
 """The name of the watch cache index that finds the quotas with a namespace selector, under READY or NOT_READY."""
@@ -99,8 +99,8 @@ def _volume_index(quota: Object) -> tuple[str, ...]:
     if selector_of(quota) is not None:
         return ()
     values = [metric for metric in limited_metrics(quota.get("spec")) if metric.startswith(STORAGE)]
-    if condition := enforced_condition(quota):
-        values.append(text_at(condition, "status"))
+    if conditions := enforcement_conditions(quota):
+        values.append(text_at(conditions[0], "status"))
         values.append(f"generation {at(quota, 'metadata', 'generation')}")  # Any edit can change `PartlyEnforced`.
     return tuple(values)
 
