@@ -153,7 +153,7 @@ class QuotaChange(ObjectChange):
             is_same = stored is not None and stored["spec"] == obj["spec"]
             enforced = enforced_condition(stored if is_same else None) or NOT_JUDGED
             partly = partly_enforced_condition(stored if is_same else None)
-            set_conditions(obj, self._old, ready, enforced, balances.dependencies.clock(), partly)
+            set_conditions(obj, self._old, ready, enforced, partly, balances.dependencies.clock())
         if "status" in obj:
             obj["status"] = obj.pop("status")  # It must come last, or the body wouldn't begin with its base.
         balances.put(self.key, encode_body(obj), header)

@@ -1,4 +1,4 @@
-"""Maintains the `Ready` and `Enforced` conditions of a quota.
+"""Maintains the `Ready`, `Enforced` and `PartlyEnforced` conditions of a quota.
 
 `Ready` means that the current selector has been applied to every namespace. The request that sets or changes
 the selector makes it False, and the leader makes it True. Both the condition and the status have an
@@ -30,7 +30,7 @@ from apis.garden.v1beta1.quotas.quota_fields import MAX_CHILDREN, MAX_DEPTH, REA
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Snapshot
 from apis.meta.types.times import format_rfc3339
-from apis.meta.unstructured import text_at
+from apis.meta.unstructured import at, find_condition, text_at
 from apis.meta.values import Object
 
 PROGRESSING: Final[Object] = {
@@ -86,8 +86,8 @@ def set_conditions(
     stored: Object | None,
     ready: Object | None,
     enforced: Object | None,
+    partly: Object | None,
     now: datetime,
-    partly: Object | None = None,
 ) -> None:
     """Sets a quota's `Ready`, `Enforced` and `PartlyEnforced` conditions.
 
@@ -95,37 +95,34 @@ def set_conditions(
     shouldn't have that condition. `stored` is the quota before this write.
     """
     generation = quota["metadata"].get("generation", 1)
-
-    def condition(name: str, before: Object | None, state: Object) -> Object:
-        since = format_rfc3339(now)
-        if before is not None and before["status"] == state["status"]:
-            since = before["lastTransitionTime"]
-        return {
-            "type": name,
-            "status": state["status"],
-            "observedGeneration": generation,
-            "lastTransitionTime": since,
-            "reason": state["reason"],
-            "message": state["message"],
-        }
-
+    states = ({READY: ready} if ready else {}) | {ENFORCED: enforced, PARTLY_ENFORCED: partly}
     status = quota.get("status") or {}
     quota["status"] = status
-    replaced = (READY, ENFORCED, PARTLY_ENFORCED) if ready else (ENFORCED, PARTLY_ENFORCED)
     # `stored` can be the same object as `quota`, so its conditions must stay until they have been read.
-    conditions = [other for other in status.get("conditions") or () if other.get("type") not in replaced]
+    others = [other for other in status.get("conditions") or () if other.get("type") not in states]
+    own = [_condition(name, state, stored, generation, now) for name, state in states.items() if state]
     if ready:
-        conditions.append(condition(READY, ready_condition(stored), ready))
         status["observedGeneration"] = generation
-    if enforced:
-        conditions.append(condition(ENFORCED, enforced_condition(stored), enforced))
-    if partly:
-        conditions.append(condition(PARTLY_ENFORCED, partly_enforced_condition(stored), partly))
-    status["conditions"] = conditions
+    status["conditions"] = [*others, *own]
+
+
+def _condition(name: str, state: Object, stored: Object | None, generation: int, now: datetime) -> Object:
+    since = format_rfc3339(now)
+    before = find_condition(at(stored, "status"), name)
+    if before is not None and before["status"] == state["status"]:
+        since = before["lastTransitionTime"]
+    return {
+        "type": name,
+        "status": state["status"],
+        "observedGeneration": generation,
+        "lastTransitionTime": since,
+        "reason": state["reason"],
+        "message": state["message"],
+    }
 
 
 class ReadinessChange:
-    """A change that sets a quota's `Ready` and `Enforced` conditions.
+    """A change that sets a quota's `Ready`, `Enforced` and `PartlyEnforced` conditions.
 
     `seen` is the quota as the caller read it. The change does nothing if the quota's spec has been modified
     since.
@@ -135,19 +132,18 @@ class ReadinessChange:
     size_bytes = 0
 
     def __init__(
-        self, key: str, seen: Object, ready: Object | None, enforced: Object | None, partly: Object | None = None
+        self, key: str, seen: Object, ready: Object | None, enforced: Object | None, partly: Object | None
     ) -> None:
         self.key = key
         self._seen = seen
-        self._states = ready, enforced
-        self._partly = partly
+        self._states = ready, enforced, partly
 
     @property
     def is_needed(self) -> bool:
-        ready, enforced = self._states
+        ready, enforced, partly = self._states
         if ready and not ready.items() <= (ready_condition(self._seen) or {}).items():
             return True
-        if text_at(self._partly, "message") != text_at(partly_enforced_condition(self._seen), "message"):
+        if text_at(partly, "message") != text_at(partly_enforced_condition(self._seen), "message"):
             return True
         stored = enforced_condition(self._seen) or {}
         return not enforced.items() <= stored.items() if enforced else bool(stored)
@@ -161,5 +157,5 @@ class ReadinessChange:
             return
         quota = record.object()
         if all(quota["metadata"].get(field) == self._seen["metadata"].get(field) for field in ("uid", "generation")):
-            set_conditions(quota, quota, *self._states, balances.dependencies.clock(), self._partly)
+            set_conditions(quota, quota, *self._states, balances.dependencies.clock())
             balances.put(self.key, encode_body(quota), record.header)
