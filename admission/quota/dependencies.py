@@ -74,6 +74,10 @@ async def _no_records(_namespace: str, _day: date) -> Sequence[Record]:
     return ()
 
 
+async def _no_record(_key: str) -> Record | None:
+    return None
+
+
 @valueclass
 class Dependencies:
     """The services and settings that quota admission needs in addition to the stored records.
@@ -89,7 +93,8 @@ class Dependencies:
 
     `bound_spending` returns the ledgers and history records of a namespace's spending under quotas with bindings, for
     the month that contains a day, and its bindings. `month_corrections` returns the namespace's Corrections for that
-    month and its days. It may return none if all of them are credits for single days.
+    month and its days. It may return none if all of them are credits for single days. `read` returns the record
+    with a key, outside any transaction.
     """
 
     references: ReferenceIndex
@@ -103,6 +108,7 @@ class Dependencies:
     terminating_shoots: Callable[[str], Iterable[TerminatingShoot]] = lambda _namespace: ()
     bound_spending: Callable[[str, date], Awaitable[Sequence[Record]]] = _no_records
     month_corrections: Callable[[str, date], Awaitable[Sequence[Record]]] = _no_records
+    read: Callable[[str], Awaitable[Record | None]] = _no_record
 
 
 @valueclass

@@ -48,7 +48,7 @@ from admission.quota.write_rules.binding_change import BindingChange
 from admission.quota.write_rules.change import Change, ObjectChange, check_size
 from admission.quota.write_rules.charge_path import ChargePath, UnresolvedError
 from admission.quota.write_rules.charged_change import ChargedChange
-from admission.quota.write_rules.correction_change import CorrectionChange, CorrectionUndo
+from admission.quota.write_rules.correction_change import BookingChange, CorrectionChange, CorrectionUndo
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, CountedCreate
 from admission.quota.write_rules.protection import ends_protection
 from admission.quota.write_rules.quota_change import QuotaChange
@@ -182,7 +182,7 @@ class QuotaEvaluator:
             # A refusal lists the objects that use this one, and the list should include the most recent ones.
             await self._dependencies.references.catch_up()
         change = change_of(write, self.kinds, self.views, self._dependencies.references)
-        if isinstance(change, CorrectionChange):
+        if isinstance(change, BookingChange):
             await change.look_up(self._dependencies)
         return change
 

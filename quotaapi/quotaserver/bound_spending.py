@@ -12,6 +12,12 @@ from storage.interface import Backend
 from storage.paging import read_pages
 
 
+async def read_record(backend: Backend, key: str) -> Record | None:
+    """Returns the current record with a key, such as the Correction that an undo names. Raises storage errors."""
+    _, snapshots = await backend.read([key])
+    return snapshots[key].record
+
+
 async def read_bound_spending(backend: Backend, namespace: str, month: date) -> list[Record]:
     """Returns these accounts' ledgers, their history for the month around a day, and the namespace's bindings.
 

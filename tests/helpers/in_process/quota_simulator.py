@@ -20,7 +20,7 @@ from admission.quota.model.spending import millis_of
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.change import Change
 from admission.quota.write_rules.charged_change import ChargedChange
-from admission.quota.write_rules.correction_change import CorrectionChange
+from admission.quota.write_rules.correction_change import BookingChange
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.namespace_change import NamespaceChange
 from admission.quota.write_rules.quota_change import QuotaChange
@@ -170,22 +170,26 @@ class QuotaSimulator:
                 change.path.resolution = resolution
         if isinstance(change, QuotaChange) and change.move is not None:
             change.move.selectors = self._selectors()
-        if isinstance(change, CorrectionChange) and write.attributes.obj:
-            within = f"/{write.attributes.obj['spec']['namespace']}/"
-            prefixes = (DAYS, IDLE_SPENDING, resource_prefix("quotausages"))
-            bound = [record for key, record in self.records.items() if key.startswith(prefixes) and within in key]
-            namespace, when = itemgetter("namespace", "date")(write.attributes.obj["spec"])
-            corrections = (
-                record for key, record in self.records.items() if key.startswith(resource_prefix("corrections"))
-            )
-            earlier = [
-                record
-                for record in corrections
-                if (spec := record.object()["spec"])["namespace"] == namespace
-                and spec["date"].startswith(when[: len("YYYY-MM")])
-            ]
-            change.use(bound, earlier, millis_of(self.now))
+        if isinstance(change, BookingChange) and write.attributes.obj:
+            self._look_up(change, write.attributes.obj["spec"])
         return change
+
+    def _look_up(self, change: BookingChange, wanted: Object) -> None:
+        if "undoes" in wanted:
+            if (original := self.records.get(resource_prefix("corrections") + wanted["undoes"])) is None:
+                return
+            wanted = original.object()["spec"]
+        namespace, when = itemgetter("namespace", "date")(wanted)
+        prefixes = (DAYS, IDLE_SPENDING, resource_prefix("quotausages"))
+        bound = [record for key, record in self.records.items() if key.startswith(prefixes) and f"/{namespace}/" in key]
+        corrections = (record for key, record in self.records.items() if key.startswith(resource_prefix("corrections")))
+        earlier = [
+            record
+            for record in corrections
+            if (spec := record.object()["spec"])["namespace"] == namespace
+            and spec["date"].startswith(when[: len("YYYY-MM")])
+        ]
+        change.use(bound, earlier, millis_of(self.now))
 
     def put(self, obj: Object, *, dry_run: bool = False) -> None:
         """Creates or replaces an object. Raises StatusError if it is refused."""

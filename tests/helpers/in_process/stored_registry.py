@@ -22,7 +22,7 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
-from quotaapi.quotaserver.bound_spending import read_bound_spending, read_month_corrections
+from quotaapi.quotaserver.bound_spending import read_bound_spending, read_month_corrections, read_record
 from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
 from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
@@ -94,6 +94,7 @@ async def a_stored_registry(
         record_refusal=recorder.record,
         bound_spending=partial(read_bound_spending, backend),
         month_corrections=partial(read_month_corrections, backend),
+        read=partial(read_record, backend),
     )
     evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS)
     offload = ThreadOffload()

@@ -226,9 +226,10 @@ async def test_a_quota_with_bindings_is_credited_at_most_what_the_namespace_spen
         )
     world.wait(hours=1)
 
-    first = await create(world, "first", terms("-500") | {"quotas": refs("trial")})
+    with raises_status(422, "garden-trial/trial", "at most 5"):
+        await create(world, "first", terms("-500") | {"quotas": refs("trial")})
+    first = await create(world, "first", terms("-5") | {"quotas": refs("trial")})
     assert budgets(first) == {"trial": ("75", "70")}
-    assert any(mentions(warning, "garden-trial/trial", "cost=5") for warning in first["warnings"])
     assert budgets(await create(world, "second", terms("-500"))) == {}
     assert budgets(await create(world, "undo", {"undoes": "first"})) == {"trial": ("70", "75")}
 
