@@ -249,5 +249,7 @@ async def test_each_account_and_cost_center_agrees_with_the_model(seed: int) -> 
             await program.step()
             if number % 20 == 0:
                 await program.compare()
+        await program.undo("", "")
+        await program.compare()
 
     assert program.seen.keys() == {"credit", "charge", "undo"}
