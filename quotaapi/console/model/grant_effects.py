@@ -191,6 +191,8 @@ def _other_limit(own: AppliedLimit, other: AppliedLimit, added_nanos: int) -> Ot
     name = f"{'the shared quota' if other.shared else 'the quota'} {other.quota_name}"
     if added_nanos <= other.left_nanos:
         return OtherLimit(f"At present, {name} has {left} of {hard} left.", enough=True)
+    if other.only_warns:
+        return OtherLimit(f"At present, {name} has {left} of {hard} left, but it only warns.", enough=True)
     text = f"With the grant, {own.quota_name} has {wanted} left, but {name} has {left} of {hard} left."
     return OtherLimit(text, enough=False)
 

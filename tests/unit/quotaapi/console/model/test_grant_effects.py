@@ -31,6 +31,16 @@ def test_the_unused_part_of_the_share_needs_headroom_too() -> None:
     assert mentions(limit.text, "garden-trial/team", "garden-trial/share", "5 left", "4 of 8")
 
 
+def test_a_quota_that_only_warns_does_not_stand_in_the_way_of_a_grant() -> None:
+    soft = applied("soft", (), scope="shared", gpu="8/8")
+    soft["spec"]["action"] = "Warn"
+
+    (effect,) = increases(decided(REQUEST), {"metrics": {"gpu": "1"}}, [SHARE, soft])
+
+    assert effect.usable
+    assert mentions(effect.other_limits[0].text, "garden-trial/soft", "0 of 8", "only warns")
+
+
 def test_the_total_of_another_account_does_not_count() -> None:
     other = applied("total", ["other"], scope="secret", gpu="8/8")
 
