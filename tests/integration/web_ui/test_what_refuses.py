@@ -211,9 +211,9 @@ def test_a_child_quota_that_applies_to_nothing_is_marked(site, home, team, capsy
     Reader(site.url, ADMIN, f"/?quotas={home}").shows("#quotas th", f"{home}-child/child", "Applies to nothing")
     Reader(site.url, ADMIN, f"/quotas/{home}/parent").shows(".tree th", f"{home}-child/child", "Applies to nothing")
     assert any(mentions(text, f"{home}-child/child", team) for text in warned)
-    for arguments in (["show", f"{home}/parent"], ["-A"]):
+    for arguments in (["show", f"{home}/parent"], ["show", f"{home}-child/child"], ["-A"]):
         shown = printed(site, capsys, ADMIN, *arguments, namespace=home)
-        assert f"apply to no namespace: {home}-child/child" in shown
+        assert shown.count(f"apply to no namespace: {home}-child/child") == 1
 
 
 @pytest.fixture

@@ -52,7 +52,7 @@ def print_quota_list(
     prints a row for each limit and budget instead.
     """
     ordered = sorted(quotas, key=lambda summary: (full_name(summary.quota) not in first, _fullest_first(summary)))
-    remarks = [*_attention(quotas), *hints]
+    remarks = [*_attention(quotas), *_stranded_children(quotas), *hints]
     # The heading takes a line, and so does the number of hidden rows.
     fitting = max(view.free_lines(remarks) - 2, _MIN_ROWS)
     if view.is_terminal and len(ordered) > fitting + 1:
@@ -176,20 +176,21 @@ def _subtitle(summary: QuotaSummary) -> str:
 def _attention(quotas: Sequence[QuotaSummary]) -> list[str]:
     """Returns the lines to print below the quotas, about things that need the administrator's attention.
 
-    They list the namespaces that exceed their own limits, the child quotas without a namespace, and the pending
-    quota requests. A line is left out if its list is empty.
+    They list the namespaces that exceed their own limits, and the pending quota requests. A line is left out if its
+    list is empty.
     """
     limits = applied_limits(applied for summary in quotas for applied in summary.applied or ())
     over = {limit.namespace for limit in limits if limit.namespace and limit.level == "over"}
     requests = (request for summary in quotas for request in summary.requests)
     pending = {full_name(request) for request in requests if request["status"]["phase"] == PENDING}
-    stranded = {full_name(summary.quota) for summary in quotas if summary.applied == [] and parent_of(summary.quota)}
-    lists = {
-        "Namespaces over a limit": over,
-        "Child quotas that apply to no namespace": stranded,
-        "Pending requests": pending,
-    }
+    lists = {"Namespaces over a limit": over, "Pending requests": pending}
     return [f"{title}: {some_names(names)}" for title, names in lists.items() if names]
+
+
+def _stranded_children(quotas: Sequence[QuotaSummary]) -> list[str]:
+    """Returns a line that names the child quotas without a namespace, if there are any."""
+    stranded = {full_name(summary.quota) for summary in quotas if summary.applied == [] and parent_of(summary.quota)}
+    return [f"Child quotas that apply to no namespace: {some_names(stranded)}"] if stranded else []
 
 
 def _namespace(limit: AppliedLimit | AppliedBudget) -> str:
