@@ -174,6 +174,12 @@ def test_a_team_can_be_refunded_for_its_day(site) -> None:
     assert refunded(before, payers(site)) == accounts | {"department": 20, "two": 20, "team=two": 20}
 
 
+def test_a_review_says_that_its_figures_are_the_whole_namespaces(site) -> None:
+    page = review(form_from(site, "quota=garden-trial/aws-total&namespace=shop"), Type="refund")
+
+    page.shows("#effect li", "whole namespace", "40.00")
+
+
 def test_a_credit_cannot_exceed_its_invoice(site) -> None:
     page = review(form_from(site, "quota=garden-trial/aws-total&namespace=shop"), Amount="21")
 
