@@ -1,7 +1,9 @@
-"""Lets a client receive the warnings about existing objects as data, so that it can lay them out as a list.
+"""Lets the web UI receive the warnings about existing objects as data, so that it can lay them out as a list.
 
 A request that has the query parameter `PARAMETER` gets one `HEADER` in place of each such warning. Other requests
 don't, because both forms together would exceed the space that some proxies have for a response's headers.
+
+This is private to the server and the web UI, and no part of the documented API.
 """
 
 from typing import Final, NotRequired, Self, TypedDict
