@@ -7,6 +7,7 @@ predicts its own namespaces' budgets. The alerts take all their predictions from
 A report never uses a survey that is about another budget, such as the one before a raise. It makes a new one instead.
 """
 
+import gc
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import Final
@@ -78,6 +79,16 @@ def _terms(sources: ReportSources, total: Record) -> object:
 
 async def _survey(sources: ReportSources, now: datetime) -> None:
     """Replaces the fields of `sources.survey`. The caller holds its lock."""
+    # A survey's objects have no cycles, but there are so many that they would set off the garbage collector. With
+    # 10,000 Shoots, that held up writes for 30 ms in each survey, and for 250 ms in every tenth or so.
+    gc.disable()
+    try:
+        await _predict_all(sources, now)
+    finally:
+        gc.enable()
+
+
+async def _predict_all(sources: ReportSources, now: datetime) -> None:
     reader = PredictionReader(sources, now)
     totals: dict[str, tuple[Record, list[RunningBudget]]] = {}
     shoots: list[tuple[RunningShoot, Sequence[RunningBudget]]] = []

@@ -1,13 +1,14 @@
 """In a large program, a report takes the totals' deadlines from the last survey. A machine costs 1 an hour."""
 
 import asyncio
+import gc
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from datetime import timedelta
 
 import pytest
 
-from apis.garden.storage_keys import object_key
+from apis.garden.storage_keys import object_key, resource_prefix
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.quotaserver.reports import survey
 from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
@@ -88,6 +89,20 @@ async def test_a_survey_is_not_used_after_the_clock_has_jumped(trial: Trial) -> 
     trial.world.wait(hours=1)
 
     assert await hours_left(trial) == 99 + 24
+
+
+async def test_a_survey_that_is_cancelled_leaves_the_garbage_collector_on(trial: Trial) -> None:
+    sources = trial.world.registry.sources
+    await trial.dates()
+    (total,) = (record for record in sources.cached(resource_prefix("quotas")) if record.key.endswith("/total"))
+    surveying = asyncio.ensure_future(survey.survey_unless_known(sources, total, trial.world.now))
+    await asyncio.sleep(0)
+    assert not gc.isenabled()
+
+    surveying.cancel()
+    await asyncio.wait([surveying])
+
+    assert gc.isenabled()
 
 
 async def test_a_raise_counts_at_once(trial: Trial) -> None:
