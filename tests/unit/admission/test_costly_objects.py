@@ -4,7 +4,8 @@ from typing import Any
 
 import pytest
 
-from admission.shoots.prices.demand import forbidden_machine_types
+from admission.quota.model.views import quota_view
+from admission.shoots.kind import forbidden_type_messages
 from apis.garden.v1beta1.register import SHOOT, SHOOT_LIMIT_RANGE
 from apis.meta.errors import MAX_CAUSES, StatusError
 from apis.meta.field_errors import MAX_ERRORS, MAX_SHOWN, ErrorType
@@ -13,7 +14,7 @@ from apis.meta.fieldmanager.managed_fields import APPLY, UPDATE, Entries, capped
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
 from apis.meta.structured_merge import field_set
 from apis.meta.values import Object
-from tests.helpers.objects.builders import a_shoot, a_worker
+from tests.helpers.objects.builders import a_quota, a_shoot, a_worker
 from tests.helpers.pace import times_longer
 
 LONG = "a" * 10_000
@@ -72,12 +73,14 @@ def test_the_key_of_an_applied_list_item_is_cut_in_paths() -> None:
 
 def test_refusals_of_machine_types_are_limited_in_number_and_length() -> None:
     shoot = a_shoot(workers=[a_worker(name=f"w{n}") for n in range(MAX_ERRORS + 1)])
+    quota = a_quota()
+    quota["spec"]["machineTypes"] = [f"{LONG}{n}" for n in range(3)]
 
-    found = forbidden_machine_types(shoot, None, [f"{LONG}{n}" for n in range(3)])
+    found = list(forbidden_type_messages(shoot, None, None, [quota_view("key", quota)]))
 
     assert len(found) == MAX_ERRORS
-    assert len(found[0].message) < 2 * MAX_SHOWN
-    assert found[0].message.endswith(", ...")
+    assert len(found[0]) < 2 * MAX_SHOWN
+    assert found[0].endswith(" ...")
 
 
 @pytest.mark.parametrize("field", ["defaultMachineType", "defaultVolumeType"])
