@@ -45,7 +45,7 @@ def test_a_refusal_only_blames_defaults_if_the_size_was_checked(full: QuotaSimul
     reasons = Reasons(obstacle=None, shortages=(), objections=(), too_many_metrics=["too many"], too_many_claims=None)
     judgement = Judgement(accounts=(), cost=Cost(NO_HEADER, must_fit={}, exempt=is_exempt), refusal=reasons)
 
-    error = judgement.error(attributes)
+    error = judgement.error(attributes, full.dependencies)
 
     assert error is not None
     assert ("spec.size is the default of ShootLimitRange small" in error.message) != is_exempt

@@ -41,7 +41,7 @@ async def test_the_end_of_the_grant_counts_and_not_that_of_the_request() -> None
 
     conditions = {condition["type"]: condition["status"] for condition in found["over"].pop("conditions")}
     assert conditions == {"Granted": "False", "Stalled": "True"}
-    assert found["over"] == {"phase": "Expired", "decidedBy": "sue"}
+    assert found["over"] == {"phase": "Expired", "decidedBy": "sue", "endedGrant": granted(PAST)["granted"]}
     assert (found["lasts"]["phase"], found["asked"]["phase"]) == ("Granted", "Pending")
 
 
