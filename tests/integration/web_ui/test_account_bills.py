@@ -6,6 +6,7 @@ costs 1 an hour. Cy has a credit that left the budget of the team `lab` alone.
 """
 
 import csv
+import re
 from collections import Counter
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
@@ -164,6 +165,19 @@ def test_a_budget_says_that_its_forecast_is_at_the_current_rate(site) -> None:
     page = Reader(site.url, SPONSOR, "/quotas/garden-trial/aws")
 
     page.shows(".budget li", "Forecast", f"{3 * 24 * 31:,}", "at the current rate")
+
+
+def test_only_the_totals_own_page_reads_the_spending_of_all_projects(site) -> None:
+    def chart(user: str, path: str) -> str:
+        (card,) = re.findall(
+            r'<section class="card budget.*?</section>', fetch("GET", site.url + path, user).text, re.S
+        )
+        return card[card.index("<svg") :]
+
+    without_history = chart(site.user("edit@ann"), "/namespaces/ann")
+
+    assert chart(ADMIN, "/namespaces/ann") == without_history
+    assert len(chart(ADMIN, "/quotas/garden-trial/aws")) > len(without_history)
 
 
 @pytest.mark.slow

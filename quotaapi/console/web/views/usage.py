@@ -164,7 +164,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         namespace=namespace,
         quotas=applied,
         in_use=present.total if present else None,
-        budget_charts=await budget_charts.of_budgets(visit, budgets.values()),
+        budget_charts=await budget_charts.of_namespace(visit, budgets.values()),
         refusals=refusals,
         urgent=urgent,
         evictions=await enforcement.evictions(visit, applied, namespace=False),
