@@ -195,7 +195,7 @@ def test_the_life_of_a_quota_by_keyboard(site, browser, home) -> None:
     browser.press("Unbind the quota")
     browser.press("Delete")
     browser.press("Delete the quota")
-    browser.sees("no quotas")
+    browser.sees("The quota was deleted")
     browser.open(f"{site.url}/search?q={home}")
     browser.press(home)
     browser.shows(EMPTY, "No quota")
