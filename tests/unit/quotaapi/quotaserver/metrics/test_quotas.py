@@ -11,7 +11,7 @@ from apis.garden.storage_keys import object_key
 from apis.meta.storage.record import Record, encode_body
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.quotaserver.quota_metrics import quota_metrics
+from quotaapi.quotaserver.metrics.quotas import quota_metrics
 from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, an_object
 

@@ -10,8 +10,8 @@ from apis.garden.v1beta1.gardener.secretbindings import NOTIFY
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, REGULAR_EXPIRATION, SPENT_BUDGETS
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.quotaserver.expiration_metrics import expiration_metrics
-from quotaapi.quotaserver.project_metrics import MAX_ENDS, Times
+from quotaapi.quotaserver.metrics.expirations import expiration_metrics
+from quotaapi.quotaserver.metrics.projects import MAX_ENDS, Times
 from tests.helpers.in_process.world import START, World, a_world
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 

@@ -1,7 +1,7 @@
 """Exports when each namespace's Shoots will be deleted as Prometheus metrics, from the watch cache.
 
 Tenants choose the names and the number of their Shoots, so a namespace has one series per quota, which names no Shoot.
-`project_metrics.py` has the series for a project's own address.
+`projects.py` has the series for a project's own address.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -20,7 +20,7 @@ from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.register import QUOTA, SHOOT
 from apis.meta import metrics
 from apis.meta.storage.record import Record
-from quotaapi.quotaserver.project_metrics import Times, addresses_of, project_ends, project_info
+from quotaapi.quotaserver.metrics.projects import Times, addresses_of, project_ends, project_info
 from quotaapi.quotaserver.reports.stored_dates import stored_dates
 from storage.interface import Reader
 

@@ -1,0 +1,1 @@
+"""The Prometheus metrics about quotas and Shoots that are computed for each scrape."""
