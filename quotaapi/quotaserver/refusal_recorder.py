@@ -19,6 +19,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import batched
 from typing import Final
 
 from prometheus_client import Metric
@@ -174,9 +175,8 @@ class RefusalRecorder:
         does no harm, whereas a missing entry would hide refusals.
         """
         entries = [refusal_index_key(key, quota) for quota in sorted(quotas)]
-        size = self._transactor.max_operations
-        for start in range(0, len(entries), size):
-            stored = await self._transactor.newest(entries[start : start + size])
+        for part in batched(entries, self._transactor.max_operations, strict=False):
+            stored = await self._transactor.newest(part)
             if missing := [entry for entry in stored if stored[entry].record is None]:
                 writes = [Put(entry, b"{}") for entry in missing]
                 await self._transactor.commit(Transaction(dict.fromkeys(missing, 0), writes))

@@ -5,6 +5,7 @@ import secrets
 from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
+from itertools import batched
 
 from apis.meta.coalesced_reads import CoalescedReads
 from apis.meta.storage.keys import INTERNAL, UNCACHED
@@ -99,8 +100,7 @@ class EtcdStore:
     async def _read_at(self, keys: Collection[str], revision: int) -> tuple[int, dict[str, Snapshot]]:
         wanted = list(keys)
         found: dict[str, Snapshot] = {}
-        for start in range(0, len(wanted), self._max_operations):
-            part = wanted[start : start + self._max_operations]
+        for part in batched(wanted, self._max_operations, strict=False):
             newest, ranges = await self.ranges(part, revision)
             revision = revision or newest
             found |= await self.snapshots(dict(zip(part, ranges, strict=True)), revision)

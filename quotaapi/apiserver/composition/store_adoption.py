@@ -25,6 +25,7 @@ etcd. Until the load has finished, it can't know whose data etcd contains.
 import asyncio
 import logging
 from collections.abc import Collection, Mapping, Sequence
+from itertools import batched
 from typing import Final
 
 from apis.kubernetes.namespaces import SYSTEM_NAMESPACE
@@ -135,8 +136,7 @@ class StoreAdoption:
             if records is None:
                 raise Unavailable("the watch cache is not loaded")
             keys = [record.key for record in records if b'"ownerReferences"' in record.body]
-            for start in range(0, len(keys), _CONCURRENT_WRITES):
-                part = keys[start : start + _CONCURRENT_WRITES]
+            for part in batched(keys, _CONCURRENT_WRITES, strict=False):
                 await asyncio.gather(*(self._writes.run(self._disown(key, updater, guard)) for key in part))
 
     async def _disown(self, key: str, updater: ManagedFieldsUpdater, guard: Mapping[str, int]) -> None:

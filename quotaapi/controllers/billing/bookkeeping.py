@@ -19,6 +19,7 @@ The controller runs just after midnight (UTC), and then once a minute.
 import asyncio
 from datetime import UTC, datetime, time, timedelta
 from functools import partial
+from itertools import batched
 from typing import Final
 
 from admission.quota.model.charge_targets import usage_name
@@ -107,8 +108,6 @@ async def dispose_of_idle_records(context: ControllerContext) -> None:
             by_namespace.setdefault(ledger_key, []).append((idle, quota_key))
         await asyncio.sleep(0)
     changes = [
-        IdleDisposal(records[start : start + MAX_QUOTAS])
-        for records in by_namespace.values()
-        for start in range(0, len(records), MAX_QUOTAS)
+        IdleDisposal(part) for records in by_namespace.values() for part in batched(records, MAX_QUOTAS, strict=False)
     ]
     await for_each(changes, context.write_ledgers, _WORKERS)

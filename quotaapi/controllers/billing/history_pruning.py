@@ -27,6 +27,7 @@ deleting quotas with new names.
 import logging
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time, timedelta
+from itertools import batched
 from typing import Final
 
 from admission.enforcement.heartbeats import Heartbeat
@@ -211,9 +212,7 @@ class _HistoryPruning:
 
 
 async def _remove(context: ControllerContext, records: Sequence[Record]) -> None:
-    size = context.transactor.max_operations - 1
-    for start in range(0, len(records), size):
-        part = records[start : start + size]
+    for part in batched(records, context.transactor.max_operations - 1, strict=False):
         token = context.fencing_token()
         guards = {record.key: record.mod_revision for record in part}
         guards[token.key] = token.mod_revision

@@ -22,6 +22,7 @@ import asyncio
 import heapq
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from itertools import batched
 from typing import Final
 
 from apis.meta.unstructured import own_namespace
@@ -113,16 +114,15 @@ class ClaimCache:
     async def _verify_early(self) -> None:
         """Tries to verify the cache without the rest of the list. Raises KubeError."""
         stale = list(filter(self.informer.may_be_stale, self._unverified))
-        for start in range(0, len(stale), _READ_AT_ONCE):
-            await self._read_all(stale[start : start + _READ_AT_ONCE])
+        for keys in batched(stale, _READ_AT_ONCE, strict=False):
+            await self._read_all(keys)
         if await self._has_unchanged_claim() and self.informer.has_watch:
             self.informer.error = None
             self._mark_verified()
 
     async def _has_unchanged_claim(self) -> bool:
         """Reads the newest claims until one is unchanged, and reports whether there is one. Raises KubeError."""
-        for start in range(0, len(self._newest), _READ_AT_ONCE):
-            cached = dict(self._newest[start : start + _READ_AT_ONCE])
+        for cached in map(dict, batched(self._newest, _READ_AT_ONCE, strict=False)):
             stored = await self._read_all(cached)
             if any(claim in stored for claim in cached.values()):
                 return True

@@ -11,6 +11,7 @@ a number instead of the usual key, because the user may not be allowed to know t
 
 import asyncio
 from collections.abc import Sequence
+from itertools import batched
 from typing import Final
 
 from admission.cluster_lookups import Rights
@@ -75,8 +76,7 @@ class DivisibleQuotaRest(ComputedRest):
 
     async def _divisible(self, user: UserInfo, candidates: Sequence[QuotaView]) -> Sequence[QuotaView]:
         found = []
-        for start in range(0, len(candidates), _CONCURRENT_CHECKS):
-            some = candidates[start : start + _CONCURRENT_CHECKS]
+        for some in batched(candidates, _CONCURRENT_CHECKS, strict=False):
             answers = await asyncio.gather(*(self._may_divide(user, quota) for quota in some))
             found += [quota for quota, allowed in zip(some, answers, strict=True) if allowed]
         return found

@@ -5,6 +5,7 @@ cannot create any number of records.
 """
 
 from collections.abc import Sequence
+from itertools import batched
 from typing import Final
 
 from aiohttp import web
@@ -37,8 +38,8 @@ async def heartbeat(store: HeartbeatStore, api: Api, rest: Rest, exchange: Excha
     reported = _progress(cluster, sent)
     if not options.dry_run:
         try:
-            for start in range(0, len(reported), _METERS_PER_TRANSACTION):
-                await api.mutations.run(store.renew(cluster, dict(reported[start : start + _METERS_PER_TRANSACTION])))
+            for part in batched(reported, _METERS_PER_TRANSACTION, strict=False):
+                await api.mutations.run(store.renew(cluster, dict(part)))
         except LOWER_ERRORS as error:
             raise write_error(error, METERED_CLUSTER, "heartbeat", exchange.info.name) from error
     watched = [sender.meter for sender, progress in reported if progress.is_watching]

@@ -29,6 +29,7 @@ import logging
 import math
 from collections.abc import Callable, Collection, Sequence
 from datetime import date, datetime
+from itertools import batched
 from typing import Final
 
 from admission.parsed_records import ParsedRecords
@@ -211,9 +212,8 @@ class WorkloadRecorder:
 
     async def _store_changed(self, max_bytes: float) -> None:
         async with self._storing:
-            due = list(self._changed)
-            for start in range(0, len(due), _CONCURRENT_WRITES):
-                writes = map(self._store_namespace, due[start : start + _CONCURRENT_WRITES])
+            for namespaces in batched(list(self._changed), _CONCURRENT_WRITES, strict=False):
+                writes = map(self._store_namespace, namespaces)
                 for outcome in await asyncio.gather(*writes, return_exceptions=True):
                     if isinstance(outcome, BaseException):
                         raise outcome
