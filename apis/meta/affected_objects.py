@@ -1,9 +1,8 @@
-"""Lets the web UI receive the warnings about existing objects as data, so that it can lay them out as a list.
+"""The response headers that say what a change does to existing objects.
 
-A request that has the query parameter `PARAMETER` gets one `HEADER` in place of each such warning. Other requests
-don't, because both forms together would exceed the space that some proxies have for a response's headers.
-
-This is private to the server and the web UI, and no part of the documented API.
+A request that has the query parameter `PARAMETER` gets one `HEADER` in place of each warning about them. Other requests
+don't, because both forms together would exceed the space that some proxies have for a response's headers. These two
+let the web UI lay the objects out as a list, and are no part of the documented API.
 """
 
 from typing import Final, NotRequired, Self, TypedDict
@@ -11,6 +10,12 @@ from typing import Final, NotRequired, Self, TypedDict
 PARAMETER: Final = "listAffected"
 HEADER: Final = "Quotaapi-Affected"
 """Its value is a `RawAffectedObjects` as JSON."""
+EFFECTS_HEADER: Final = "Quotaapi-Effects"
+"""The response header with which a client can compare what two dry runs of an update would do to existing objects.
+
+It has digests, separated by spaces. The first is that of this dry run. The others are those that a later dry run gets
+if nothing has happened except that some of the objects have expired.
+"""
 
 
 class RawAffectedObject(TypedDict):

@@ -7,7 +7,7 @@ from apis.garden.v1beta1.quotas.budget import WhenSpent, when_spent_of
 from apis.garden.v1beta1.wire.quota import RawQuota
 from apis.meta.values import Object
 from quotaapi.console.client.calls import if_readable, path_of
-from quotaapi.console.client.corrections import effects_of
+from quotaapi.console.client.corrections import parse_effects
 from quotaapi.console.model.limits import is_shared, when_spent_text
 from quotaapi.console.readers.quota_reader import Asker
 
@@ -17,7 +17,8 @@ async def stop_warnings(asker: Asker, correction: Object) -> list[str]:
 
     `correction` is the result of a dry run. Raises KubeError.
     """
-    spent = {change.quota for change in effects_of(correction).budgets if change.before < change.hard <= change.after}
+    budgets = parse_effects(correction).budgets
+    spent = {change.quota for change in budgets if change.before < change.hard <= change.after}
     warnings = []
     for name in sorted(spent):
         response = await if_readable(asker.call("GET", path_of("quotas", *QuotaRef.parse(name)), None))

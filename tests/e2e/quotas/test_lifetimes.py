@@ -17,7 +17,6 @@ from apis.meta import affected_objects
 from apis.meta.encoding import codec
 from apis.meta.encoding.codec import encode
 from apis.meta.types.times import format_rfc3339
-from apis.meta.values import EFFECTS_HEADER
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
 from quotaapi.kube.api_client import MERGE_PATCH
 from tests.helpers.clients.api import GROUP_PATH
@@ -206,7 +205,7 @@ async def test_kube_apiserver_passes_on_the_digest_and_the_shoots_of_a_dry_run(c
         for days in (7, 7, 8):
             patch = {"spec": {"clusterLifetimeDays": days}}
             async with session.patch(path, json=patch, headers={"Content-Type": MERGE_PATCH}) as response:
-                digests.append(response.headers[EFFECTS_HEADER])
+                digests.append(response.headers[affected_objects.EFFECTS_HEADER])
                 (listed,) = codec.decode_quickly(response.headers[affected_objects.HEADER].encode())["items"]
                 assert listed["name"].endswith("/shoot")
 

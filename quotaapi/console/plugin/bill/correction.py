@@ -6,7 +6,7 @@ from apis.garden.v1beta1.reports.correction import days_of
 from apis.meta.values import Object
 from quotaapi.console.client import corrections
 from quotaapi.console.client.calls import ConsoleError
-from quotaapi.console.client.corrections import NO_QUOTAS, Change, Effects, QuotaChoice, effects_of
+from quotaapi.console.client.corrections import NO_QUOTAS, Change, Effects, QuotaChoice, parse_effects
 from quotaapi.console.plugin.bill.report import amount_text, metric_heading
 from quotaapi.console.plugin.output.view import Row, View, note
 from quotaapi.console.plugin.quota_requests.confirmation import agrees
@@ -25,7 +25,7 @@ async def correct(session: Session, view: View | None, correction: Object, *, dr
     try:
         trial = await _preview(session, correction)
         previewed: Object = trial.body
-        _show(view, effects_of(previewed))
+        _show(view, parse_effects(previewed))
         stops = await stop_warnings(session, previewed)
         for warning in (*stops, *trial.warnings):
             note(f"Warning: {warning}")
@@ -37,8 +37,8 @@ async def correct(session: Session, view: View | None, correction: Object, *, dr
         stored = await corrections.create(session.call, correction)
     except AlreadyExists as error:
         raise ConsoleError(await _why_it_exists(session, correction)) from error
-    effects = effects_of(stored)
-    if _budget_amounts(effects) != _budget_amounts(effects_of(previewed)):
+    effects = parse_effects(stored)
+    if _budget_amounts(effects) != _budget_amounts(parse_effects(previewed)):
         view.remark("The budgets have changed in the meantime. These changes were stored:")
         _show(view, effects)
     view.remark(f"Created the correction {stored['metadata']['name']}, on the bill for {effects.booking_date}.")
