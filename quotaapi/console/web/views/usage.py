@@ -1,6 +1,6 @@
 """The detail views for a quota and for a namespace."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import cast
 
 from admission.meter_pricing.charged_metrics import meter_for
@@ -19,8 +19,8 @@ from apis.meta.unstructured import is_terminating, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.model.charged import ChargedObject
 from quotaapi.console.model.fullness import Fullness, in_use, of_namespace, of_quota
-from quotaapi.console.model.headroom import active_grants, grants_of, headroom_by_binding, quota_to_request
-from quotaapi.console.model.limits import applied_budgets, is_shared, tightest_budgets
+from quotaapi.console.model.headroom import Headroom, active_grants, grants_of, headroom_by_binding, quota_to_request
+from quotaapi.console.model.limits import AppliedBudget, applied_budgets, is_shared, tightest_budgets
 from quotaapi.console.readers import object_reader, quota_reader
 from quotaapi.console.readers.division import read_trees
 from quotaapi.console.readers.object_reader import ChargedObjects
@@ -145,18 +145,8 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
     complete = seen.complete
     bindings = await quota_reader.bindings(visit, namespace)
     requests = await quota_reader.requests(visit, namespace)
-    scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "clusters"))
-    clusters = await object_reader.charged(visit, scope, [object_reader.CLUSTERS])
-    scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "claims"))
-    claims = await object_reader.findable(visit, visit.query.get("claims", ""), scope, object_reader.CLAIMS)
     quota_namespaces = {quota_of(quota).namespace for quota in applied}
     headrooms = headroom_by_binding(applied, bindings if complete else ())
-    # Each cloud account has its own budgets.
-    budgets = {
-        (budget.quota_name, budget.metric): budget
-        for headroom in headrooms
-        for budget in tightest_budgets(applied_budgets(headroom.quotas, visit.clock()))
-    }
     present = await present_usage.of_namespace(visit, namespace) if applied else None
     refusals, urgent = await enforcement.refusals(visit, RefusalQuery(namespace=namespace))
     return Screen(
@@ -164,7 +154,7 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         namespace=namespace,
         quotas=applied,
         in_use=present.total if present else None,
-        budget_charts=await budget_charts.of_namespace(visit, budgets.values()),
+        budget_charts=await budget_charts.of_namespace(visit, _budgets(visit, headrooms)),
         refusals=refusals,
         urgent=urgent,
         evictions=await enforcement.evictions(visit, applied, namespace=False),
@@ -179,13 +169,27 @@ async def namespace_detail(visit: Visit, namespace: str = "") -> Screen:
         readable=[name for name in quota_namespaces if await visit.may("list", "quotas", name)],
         team_links=await breakdowns.team_links(visit, namespace),
         endable=await _endable_accounts(visit, bindings),
-        clusters=_table(visit, "clusters", clusters),
-        claims=_table(visit, "claims", claims),
         requests=listings.table_of_requests(visit, requests),
         may_ask=await visit.may("create", "quotarequests", namespace),
         may_review=await visit.may("create", "quotareviews", namespace),
         may_create_quotas=await visit.may("create", "quotas", namespace),
+        **await _object_tables(visit, namespace),
     )
+
+
+async def _object_tables(visit: Visit, namespace: str) -> dict[str, Table[ChargedObject]]:
+    """Returns the tables of a namespace's clusters and of its claims."""
+    scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "clusters"))
+    clusters = await object_reader.charged(visit, scope, [object_reader.CLUSTERS])
+    scope = UsageQuery(namespace=namespace, sort_by=largest_by(visit.query, "claims"))
+    claims = await object_reader.findable(visit, visit.query.get("claims", ""), scope, object_reader.CLAIMS)
+    return {"clusters": _table(visit, "clusters", clusters), "claims": _table(visit, "claims", claims)}
+
+
+def _budgets(visit: Visit, headrooms: Sequence[Headroom]) -> Iterable[AppliedBudget]:
+    """Returns the tightest budgets of each cloud account, without repetitions."""
+    tightest = (tightest_budgets(applied_budgets(headroom.quotas, visit.clock())) for headroom in headrooms)
+    return {(budget.quota_name, budget.metric): budget for budgets in tightest for budget in budgets}.values()
 
 
 async def _observed(visit: Visit, namespace: str, applied: Sequence[RawAppliedQuota]) -> consumers.Summary | None:
