@@ -130,7 +130,7 @@ def test_every_total_is_the_sum_of_its_rows(site, user: str) -> None:
     assert with_remainder >= ({"/usage", "/bill"} if user == ADMIN else set())
 
 
-def test_the_rows_of_the_overview_add_up_to_their_parents_and_to_the_month(site) -> None:
+def test_the_rows_of_the_overview_are_within_a_cent_of_their_parents_and_the_month(site) -> None:
     page = Reader(site.url, ADMIN)
     spent = {row["Quota"].split()[0]: number_in(row["Spent"]) for row in page.rows()}
     (month,) = page.texts("#spent strong")
