@@ -106,14 +106,14 @@ def write_namespaces(directory: Path, namespaces: Iterable[Object]) -> None:
 
 
 @asynccontextmanager
-async def showing_ui(listener: socket.socket, admin: AdminAccess, notice: str, example: str) -> AsyncIterator[str]:
+async def showing_ui(listener: socket.socket, admin: AdminAccess, banner: str, example: str) -> AsyncIterator[str]:
     """Serves the web UI for the duration of the `with` block.
 
     Yields instructions for the user, which end with the `example` command.
     """
     client = await KubeClient.connect(admin.kubeconfig, time.monotonic)
     login = LocalLogin(client, listener.getsockname()[1], client.namespace)
-    async with serving_ui(login, listener, notice=notice):
+    async with serving_ui(login, listener, banner=banner):
         yield (
             f"Open the web UI:\n  {login.address}\n\nOr use kubectl in another shell:\n  export "
             f"KUBECONFIG={shlex.quote(str(admin.kubeconfig))}\n  export "

@@ -72,7 +72,7 @@ async def _clear(options: argparse.Namespace, cluster: KubeClient) -> _Cluster:
     """Removes the meter's objects from the cluster.
 
     If the cluster doesn't respond, it might have been deleted. If the user has passed both `--cluster` and
-    `--quota-kubeconfig`, this then only prints a notice. Otherwise, it raises InstallationError.
+    `--quota-kubeconfig`, this then only prints a message. Otherwise, it raises InstallationError.
     """
     try:
         return await _remove_objects(options, cluster)

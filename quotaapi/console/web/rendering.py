@@ -65,7 +65,7 @@ from quotaapi.console.web.models.selections import MAX_NAMED
 from quotaapi.console.web.visit import Screen, ViewFunction, Visit, read_form
 from quotaapi.kube.errors import KubeError
 
-NOTICE: Final = web.AppKey("notice", str)
+BANNER: Final = web.AppKey("banner", str)
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -106,7 +106,7 @@ def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
         faults=faults(visit.error, visit.visitor.client.server, visit.form) if visit.error else [],
         user=user,
         live=live,
-        site_notice=visit.request.app.get(NOTICE, ""),
+        banner=visit.request.app.get(BANNER, ""),
         now=visit.clock(),
     )
 

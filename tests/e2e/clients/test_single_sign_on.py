@@ -12,8 +12,8 @@ from tests.helpers.kubernetes.cluster import RealCluster
 from tests.helpers.kubernetes.environment import served
 from tests.helpers.objects.builders import a_claim, a_core, a_quota
 from tests.helpers.ui.browser import Browser, chromium
+from tests.helpers.ui.callouts import SUCCESS
 from tests.helpers.ui.installation import fetch, running_ui
-from tests.helpers.ui.notices import SUCCESS
 from tests.helpers.ui.single_sign_on import CLIENT_SECRET, SCOPES, SingleSignOn
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(900)]

@@ -26,8 +26,8 @@ from tests.helpers.network.ports import reserved_port
 from tests.helpers.objects import gardener_objects
 from tests.helpers.objects.builders import a_claim
 from tests.helpers.ui.browser import Browser, chromium
+from tests.helpers.ui.callouts import EFFECT, WARNING
 from tests.helpers.ui.installation import running_ui
-from tests.helpers.ui.notices import EFFECT, WARNING
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -333,7 +333,7 @@ def test_an_admin_sets_prices_and_a_budget_for_a_team(admin, cluster) -> None:
 def test_an_admin_learns_that_a_quota_is_not_enforced_and_why(admin) -> None:
     admin.shows("#quotas th", "platform/ml", "Not enforced")
     admin.click("platform/ml")
-    admin.shows(".notice[role=status]", "not enforced", "Meter pods", "warns")
+    admin.shows(".callout[role=status]", "not enforced", "Meter pods", "warns")
     admin.click("Meter pods")
 
     admin.sees("Only warns")

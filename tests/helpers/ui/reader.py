@@ -9,8 +9,8 @@ from urllib.parse import urljoin
 from xml.etree.ElementTree import Element, TreeBuilder
 
 from tests.helpers.facts import mentions
+from tests.helpers.ui.callouts import ERROR
 from tests.helpers.ui.installation import Installation, fetch
-from tests.helpers.ui.notices import ERROR
 
 _VOID = ("meta", "link", "img", "input", "br", "wbr")
 _NOT_SHOWN = ("datalist", "textarea")

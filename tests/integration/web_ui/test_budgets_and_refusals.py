@@ -16,8 +16,8 @@ from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_quota
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import EFFECT, WARNING
 from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
-from tests.helpers.ui.notices import EFFECT, WARNING
 from tests.helpers.ui.reader import Reader, text_of
 from tests.helpers.waiting import wait_until
 

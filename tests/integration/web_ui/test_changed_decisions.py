@@ -8,9 +8,9 @@ from selenium.webdriver.common.keys import Keys
 
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
+from tests.helpers.ui.callouts import EFFECT, ERROR, WARNING
 from tests.helpers.ui.form_setup import ask, home, items, namespace
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
 from tests.helpers.ui.reader import Reader
 
 __all__ = ["home", "namespace"]  # Fixtures

@@ -14,8 +14,8 @@ import pytest
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_correction, a_priced_profile, a_quota, a_shoot, an_object
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import ERROR
 from tests.helpers.ui.installation import ADMIN, Installation, installed
-from tests.helpers.ui.notices import ERROR
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

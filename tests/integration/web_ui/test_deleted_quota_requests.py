@@ -4,9 +4,9 @@ import pytest
 
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_quota
+from tests.helpers.ui.callouts import WARNING
 from tests.helpers.ui.form_setup import ask, home, items, namespace
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

@@ -13,8 +13,8 @@ from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot
+from tests.helpers.ui.callouts import EFFECT, ERROR, WARNING
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

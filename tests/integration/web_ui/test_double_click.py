@@ -3,9 +3,9 @@
 import pytest
 
 from tests.helpers.ui.browser import Browser
+from tests.helpers.ui.callouts import SUCCESS
 from tests.helpers.ui.form_setup import home, namespace
 from tests.helpers.ui.installation import ADMIN
-from tests.helpers.ui.notices import SUCCESS
 
 __all__ = ["home", "namespace"]  # Fixtures
 

@@ -14,8 +14,8 @@ from tests.helpers.clients.api import GROUP_PATH
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import EFFECT, ERROR, WARNING
 from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
-from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

@@ -3,9 +3,9 @@
 import pytest
 
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot
+from tests.helpers.ui.callouts import EFFECT, SUCCESS, WARNING
 from tests.helpers.ui.form_setup import home, items
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, SUCCESS, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

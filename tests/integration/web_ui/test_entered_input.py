@@ -7,9 +7,9 @@ import pytest
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_meter, a_quota, a_request
+from tests.helpers.ui.callouts import EFFECT, WARNING
 from tests.helpers.ui.form_setup import home, items
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

@@ -12,8 +12,8 @@ import pytest
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_meter, a_metered_cluster, a_quota, an_entry
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import WARNING
 from tests.helpers.ui.installation import ADMIN, Installation, installed
-from tests.helpers.ui.notices import WARNING
 from tests.helpers.ui.reader import Reader
 
 pytestmark = pytest.mark.integration

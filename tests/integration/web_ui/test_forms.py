@@ -7,9 +7,9 @@ import pytest
 
 from tests.helpers.facts import mentions, numbers_in
 from tests.helpers.objects.builders import MACHINES, a_binding, a_profile, a_quota
+from tests.helpers.ui.callouts import EFFECT, ERROR, WARNING
 from tests.helpers.ui.form_setup import admin, ask, home, items, namespace, team, unchanged, user_view
 from tests.helpers.ui.installation import ADMIN, OPERATOR
-from tests.helpers.ui.notices import EFFECT, ERROR, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import until
 
@@ -95,10 +95,10 @@ def test_withdrawing_a_grant_names_the_effect_of_its_terms(site, home, namespace
     ask(site, namespace, home, **terms)
     site.api("PUT", f"namespaces/{namespace}/quotarequests/more/approval", {"decision": "Grant"}).raise_for_status()
 
-    (notice,) = Reader(site.url, site.user(f"edit@{namespace}"), f"/requests/{namespace}/more/withdraw").texts(WARNING)
+    (callout,) = Reader(site.url, site.user(f"edit@{namespace}"), f"/requests/{namespace}/more/withdraw").texts(WARNING)
 
-    assert said in notice
-    assert unsaid not in notice
+    assert said in callout
+    assert unsaid not in callout
 
 
 def test_an_admin_without_rights_in_the_namespace_reads_the_same_in_web_ui_and_plugin(

@@ -39,7 +39,7 @@ def test_a_gap_is_shown_wherever_the_bill_is(tmp_path: Path, capsys) -> None:
         assert column(report("-o", "csv")[0], "gaps") == [CELL]
         assert column(report("-o", "focus")[0], "x_Gaps") == ["", CELL, CELL]
         page = Reader(site.url, ADMIN, "/bill")
-        page.shows(".notice", "Pods", "east", START, END)
+        page.shows(".callout", "Pods", "east", START, END)
         exported = fetch("GET", urljoin(page.url, page.control("Export CSV").attrib["href"]), ADMIN)
         assert column(exported.text, "gaps") == [CELL]
 

@@ -13,8 +13,8 @@ from tests.helpers.facts import mentions
 from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_binding, a_claim, a_profile, a_quota, a_shoot
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import ERROR, WARNING
 from tests.helpers.ui.installation import ADMIN, Installation, installed
-from tests.helpers.ui.notices import ERROR, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

@@ -16,8 +16,8 @@ from quotaapi.console.web.models.attention import MAX_LISTED, Topic
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import WARNING
 from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
-from tests.helpers.ui.notices import WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 
@@ -175,7 +175,7 @@ def test_the_cluster_is_deleted_as_predicted_and_the_bill_meets_the_forecast(tmp
     assert Decimal(billed) == Decimal(forecast) == 64
 
 
-def test_the_notice_about_a_spent_budget_says_that_it_deletes_clusters(tmp_path: Path) -> None:
+def test_the_callout_about_a_spent_budget_says_that_it_deletes_clusters(tmp_path: Path) -> None:
     clock = SetClock(tmp_path / "clock", NOW)
     with installed(tmp_path, program=clock.program()) as site:
         site.have(a_priced_profile(small="1", gp2="0"))
@@ -183,9 +183,9 @@ def test_the_notice_about_a_spent_budget_says_that_it_deletes_clusters(tmp_path:
         start_project(site, "kept", left=2, days=28, when_spent="Deny")
         clock.set(NOW + timedelta(hours=3))
 
-        def notice(namespace: str) -> str:
-            return " ".join(Reader(site.url, ADMIN, f"/namespaces/{namespace}").texts(".notice.over"))
+        def callout(namespace: str) -> str:
+            return " ".join(Reader(site.url, ADMIN, f"/namespaces/{namespace}").texts(".callout.over"))
 
-        assert mentions(notice("tight"), "is spent", "will be deleted")
-        assert mentions(notice("kept"), "is spent")
-        assert not mentions(notice("kept"), "deleted")
+        assert mentions(callout("tight"), "is spent", "will be deleted")
+        assert mentions(callout("kept"), "is spent")
+        assert not mentions(callout("kept"), "deleted")

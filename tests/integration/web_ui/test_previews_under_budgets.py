@@ -16,8 +16,8 @@ from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot, an_object
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import EFFECT, WARNING
 from tests.helpers.ui.installation import ADMIN, Installation, installed
-from tests.helpers.ui.notices import EFFECT, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 
@@ -448,7 +448,7 @@ def test_a_review_lists_each_cluster_with_a_readable_date(project: Project) -> N
     page.fill({"Lifetime in days": "7"})
     page.press("Save")
 
-    (review,) = page.texts("form .notice")
+    (review,) = page.texts("form .callout")
     assert not re.search(r"spec\.|\dT\d", review)
     assert mentions(review, "2 existing Shoots", f"budget of {project.share}")
     rows = page.texts(".clusters li")

@@ -12,8 +12,8 @@ from admission.quota.model.selection import MAX_CHILD_QUOTAS
 from apis.meta.values import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_quota, a_request
+from tests.helpers.ui.callouts import ERROR
 from tests.helpers.ui.installation import ADMIN, Installation, installed
-from tests.helpers.ui.notices import ERROR
 from tests.helpers.ui.reader import Reader
 from tests.helpers.ui.team_setup import TEAM_REPORTS
 from tests.helpers.waiting import wait_until
@@ -106,7 +106,7 @@ def test_the_overview_of_some_quotas_has_the_refusals_by_their_parent(site, user
 
 
 @pytest.mark.parametrize(("user", "path"), [(ADMIN, "/?namespace=safety-train"), (LEAD, "/quotas/research/safety")])
-def test_the_page_of_a_namespace_or_quota_has_a_notice_about_an_urgent_refusal(site, user: str, path: str) -> None:
+def test_the_page_of_a_namespace_or_quota_has_a_callout_about_an_urgent_refusal(site, user: str, path: str) -> None:
     Reader(site.url, user, path).shows(ERROR, "platform/research", "Job/evaluate", "4 GPUs")
 
 

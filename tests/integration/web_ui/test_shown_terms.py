@@ -8,9 +8,9 @@ from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot
+from tests.helpers.ui.callouts import EFFECT, EMPTY, ERROR, SUCCESS, WARNING
 from tests.helpers.ui.form_setup import home, items, user_view
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, EMPTY, ERROR, SUCCESS, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

@@ -6,9 +6,9 @@ from apis.meta.clock import utc_now
 from quotaapi.console.web.models.selections import MAX_NAMED
 from tests.helpers.clients.api import Object
 from tests.helpers.objects.builders import a_binding, a_claim, a_correction, a_quota, a_shoot
+from tests.helpers.ui.callouts import EFFECT, WARNING
 from tests.helpers.ui.form_setup import home, items
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 
@@ -38,13 +38,13 @@ def test_a_budget_that_was_spent_after_the_review_is_shown_before_it_evicts(site
     if form == "edit":
         page.fill({"Action": "Deny"})
         page.press("Preview")
-    button, notice = ("Save anyway", EFFECT) if form == "edit" else ("Switch to Deny", WARNING)
+    button, callout = ("Save anyway", EFFECT) if form == "edit" else ("Switch to Deny", WARNING)
     spend(site, home, "150")
 
     page.press(button)
 
     assert items(site, home, "quotas")[0]["spec"]["action"] == "Warn"
-    page.shows(notice, "already spent")
+    page.shows(callout, "already spent")
     # Spending grows all the time, which must not keep anyone from confirming.
     spend(site, home, "1")
     page.press(button)
@@ -134,7 +134,7 @@ def test_a_binding_that_replaced_the_one_on_the_page_keeps_its_quota(site, home)
     page.press("Unbind the quota")
 
     assert items(site, home, "crosssecretbindings")[0].get("quotas") == [{"namespace": home, "name": "quota"}]
-    page.shows(".notice", f"{home}/production")
+    page.shows(".callout", f"{home}/production")
 
 
 def test_a_lifetime_that_the_page_did_not_show_is_not_unbound(site, home) -> None:

@@ -13,9 +13,9 @@ from tests.helpers.clients.api import Object, path_of
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, a_shoot, a_worker
 from tests.helpers.objects.review_cases import NAMESPACE, WORLD, Cases
+from tests.helpers.ui.callouts import EFFECT, EMPTY, ERROR, SUCCESS, WARNING
 from tests.helpers.ui.hostile import HOSTILE
 from tests.helpers.ui.installation import ADMIN, Installation
-from tests.helpers.ui.notices import EFFECT, EMPTY, ERROR, SUCCESS, WARNING
 from tests.helpers.ui.reader import Reader
 
 pytestmark = [pytest.mark.integration, pytest.mark.slow, pytest.mark.timeout(600)]

@@ -7,8 +7,8 @@ from yarl import URL
 
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_request, an_object
+from tests.helpers.ui.callouts import EFFECT
 from tests.helpers.ui.installation import ADMIN, OPERATOR, Installation
-from tests.helpers.ui.notices import EFFECT
 from tests.helpers.ui.reader import Reader
 from tests.helpers.ui.team_setup import GPU, MEMBER, company
 

@@ -16,9 +16,9 @@ from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import EFFECT, ERROR
 from tests.helpers.ui.hostile import HOSTILE
 from tests.helpers.ui.installation import ADMIN, Installation, fetch, installed
-from tests.helpers.ui.notices import EFFECT, ERROR
 from tests.helpers.ui.reader import Reader, text_of
 
 pytestmark = pytest.mark.integration

@@ -168,7 +168,7 @@ def test_a_users_own_change_shows_after_going_back(browser, team) -> None:
     browser.sees("1 of 33")
 
 
-def test_an_update_keeps_the_users_place_while_notices_and_rows_come_and_go(site, browser, team) -> None:
+def test_an_update_keeps_the_users_place_while_callouts_and_rows_come_and_go(site, browser, team) -> None:
     browser.emulate(height=400)
     browser.fill({"Search everything": "not sent yet"})
     search = browser.control("Search objects")

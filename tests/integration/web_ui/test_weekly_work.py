@@ -13,9 +13,9 @@ from apis.meta.values import Object
 from tests.helpers.clients.api import path_of
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_quota, a_request, a_shoot, a_worker
+from tests.helpers.ui.callouts import ERROR, SUCCESS, WARNING
 from tests.helpers.ui.hostile import HOSTILE
 from tests.helpers.ui.installation import ADMIN, Installation, fetch
-from tests.helpers.ui.notices import ERROR, SUCCESS, WARNING
 from tests.helpers.ui.reader import Reader, text_of
 from tests.helpers.waiting import until
 

@@ -20,9 +20,9 @@ from tests.helpers.objects.builders import (
     an_entry,
 )
 from tests.helpers.server.set_clock import SetClock
+from tests.helpers.ui.callouts import EFFECT, SUCCESS, WARNING
 from tests.helpers.ui.form_setup import home
 from tests.helpers.ui.installation import ADMIN, Installation, installed
-from tests.helpers.ui.notices import EFFECT, SUCCESS, WARNING
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 
@@ -129,7 +129,7 @@ def test_a_quota_with_a_budget_but_no_prices_is_partly_enforced(site, home, team
     assert mentions(created.headers["Warning"], *facts)
     wait_until(lambda: "nothing counts" in site.api("GET", f"namespaces/{home}/quotas/team").text)
     pages = {
-        ".notice": Reader(site.url, ADMIN, f"/quotas/{home}/team"),
+        ".callout": Reader(site.url, ADMIN, f"/quotas/{home}/team"),
         "#attention": Reader(site.url, ADMIN, f"/?namespace={home}"),
         WARNING: Reader(site.url, member, f"/namespaces/{team}"),
     }
@@ -155,7 +155,7 @@ def test_a_quota_with_a_mistaken_volume_class_is_partly_enforced(site, home, tea
     wait_until(lambda: "NothingCharges" in site.api("GET", f"namespaces/{home}/quotas/share").text)
 
     for path in (f"/quotas/{home}/share", f"/namespaces/{team}"):
-        Reader(site.url, ADMIN, path).shows(".notice", "partly enforced", "still limits cpu")
+        Reader(site.url, ADMIN, path).shows(".callout", "partly enforced", "still limits cpu")
 
 
 @pytest.fixture

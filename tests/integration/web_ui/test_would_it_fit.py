@@ -13,9 +13,9 @@ from apis.meta.types.quantity import nanos_of
 from tests.helpers.clients.api import Object, path_of
 from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_binding, a_claim, a_meter, a_profile, a_quota, a_shoot, a_worker, an_object
+from tests.helpers.ui.callouts import ERROR
 from tests.helpers.ui.form_setup import items
 from tests.helpers.ui.installation import ADMIN, Installation, installed
-from tests.helpers.ui.notices import ERROR
 from tests.helpers.ui.reader import Reader
 from tests.helpers.waiting import wait_until
 

@@ -1,7 +1,7 @@
 // Turns the page into a newer version of itself, and changes only the DOM nodes that differ.
 //
 // The focus, typed and selected text, open details, scroll positions and a screen reader's position all belong to
-// nodes. To keep them, an element must be recognised even if a notice or a row has appeared before it. An element is
+// nodes. To keep them, an element must be recognised even if a callout or a row has appeared before it. An element is
 // recognised by its ID, or else by its first text, which is usually a section's heading or a row's name.
 
 export function patchPage(page) {
