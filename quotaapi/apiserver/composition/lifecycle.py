@@ -129,6 +129,7 @@ def _start_background(
         "event loop monitor": server.event_loop.run(),
         "certificates": keep_reloading(serving.reload),
         **{name: run() for name, run in {**serving.access.running, **sources.running}.items()},
+        **{name: run() for name, run in implementation.background.items()},
     }
     if server.adoption is not None:
         running["store adoption"] = server.adoption.run(implementation.ends_with_owner)

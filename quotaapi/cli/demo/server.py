@@ -58,7 +58,7 @@ async def serve_demo(
         nonlocal past
         if moment != past:
             # Workloads are counted in the background, where a moment's delay would now be worth days.
-            await server.workloads.catch_up()
+            await server.parts.workloads.catch_up()
         past = moment
 
     async def post_start(server: QuotaServer, bound_port: int) -> None:

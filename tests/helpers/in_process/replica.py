@@ -1,7 +1,6 @@
 """One replica's write path without HTTP: evaluator, transactor and cache over a shared backend."""
 
 import asyncio
-import itertools
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -9,18 +8,16 @@ from datetime import UTC, datetime
 
 from admission.charged_kinds import CHARGED_KINDS
 from admission.interface import ValidatingPlugin
-from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.model.view_cache import ViewCache
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND, RESOURCES
 from apis.meta.errors import StatusError
 from apis.meta.storage.transaction import Committed, TransactionConflict
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.selection import extracts
-from quotaapi.quotaserver.lookups import CacheReferenceIndex
+from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
-from quotaapi.quotaserver.scan_cache import ScanCache
+from quotaapi.quotaserver.parts import Parts
 from storage.cached_transactor import Commit
 from storage.stack import Stack, build
 from tests.helpers.etcd.storage_kit import QUICK
@@ -89,20 +86,10 @@ async def replica(
     reflecting = asyncio.ensure_future(stack.reflector.run())
     try:
         assert await stack.reflector.wait_until_synced(10.0)
-        ids = itertools.count()
-        resolver = SelectionResolver(
-            stack.reader,
-            stack.transactor,
-            namespaces or FakeNamespaces(),
-            ViewCache(),
-            ScanCache(stack.reader),
-            ("team",),
-        )
-        dependencies = Dependencies(
-            CacheReferenceIndex(stack.reader), resolver, lambda: one.now, lambda: f"uid-{next(ids)}"
-        )
-        evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS, **of_evaluator)  # type: ignore[arg-type]
-        one: Replica = Replica(stack, evaluator, resolver)
+        config = QuotaConfig(billing_labels=("team",))
+        parts = Parts(config, stack, backend, namespaces or FakeNamespaces(), lambda: one.now)
+        evaluator = QuotaEvaluator(stack.transactor, parts.dependencies, CHARGED_KINDS, **of_evaluator)  # type: ignore[arg-type]
+        one: Replica = Replica(stack, evaluator, parts.resolver)
         serving = asyncio.ensure_future(evaluator.run())
         try:
             yield one

@@ -5,14 +5,10 @@ import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from functools import partial
+from datetime import UTC, datetime
 
 from admission.attributes import Attributes
-from admission.charged_kinds import CHARGED_KINDS
-from admission.quota.dependencies import Dependencies
 from admission.quota.evaluator import QuotaEvaluator
-from admission.quota.model.view_cache import ViewCache
 from apis.garden.v1beta1.register import RESOURCES, SHOOT
 from quotaapi.apiserver.auth.stand_alone import UncheckedReferences
 from quotaapi.apiserver.offload import ThreadOffload
@@ -22,15 +18,12 @@ from quotaapi.apiserver.registry.rest import Rest
 from quotaapi.apiserver.registry.selection import extracts
 from quotaapi.apiserver.registry.store import Store
 from quotaapi.apiserver.registry.store_options import StoreOptions, Validate
-from quotaapi.quotaserver.bound_spending import read_bound_spending, read_month_corrections, read_record
-from quotaapi.quotaserver.lookups import CacheReferenceIndex, NewestRecords
-from quotaapi.quotaserver.metered_clusters import MeteredClusterReader
+from quotaapi.quotaserver.config import QuotaConfig
 from quotaapi.quotaserver.namespace_resolver import SelectionResolver
+from quotaapi.quotaserver.parts import Parts
 from quotaapi.quotaserver.refusal_recorder import RefusalRecorder
 from quotaapi.quotaserver.reports.sources import ReportSources
-from quotaapi.quotaserver.scan_cache import ScanCache
 from quotaapi.quotaserver.server import computed_kinds
-from quotaapi.quotaserver.workloads.recorder import WorkloadRecorder
 from storage.cache.reflector import Reflector
 from storage.interface import Reader
 from storage.stack import build
@@ -53,7 +46,6 @@ class StoredRegistry:
     served: Mapping[str, Rest]
     backend: MemoryBackend
     reader: Reader
-    dependencies: Dependencies
     namespaces: FakeNamespaces
     resolver: SelectionResolver
     sources: ReportSources
@@ -83,20 +75,8 @@ async def a_stored_registry(
         jitter=lambda: 0.5,
     )
     namespaces = FakeNamespaces()
-    scans = ScanCache(stack.reader)
-    resolver = SelectionResolver(stack.reader, stack.transactor, namespaces, ViewCache(), scans, BILLING_LABELS)
-    recorder = RefusalRecorder(stack.reader, stack.transactor, clock)
-    dependencies = Dependencies(
-        CacheReferenceIndex(stack.reader),
-        resolver,
-        clock,
-        new_uid,
-        record_refusal=recorder.record,
-        bound_spending=partial(read_bound_spending, backend),
-        month_corrections=partial(read_month_corrections, backend),
-        read=partial(read_record, backend),
-    )
-    evaluator = QuotaEvaluator(stack.transactor, dependencies, CHARGED_KINDS)
+    parts = Parts(QuotaConfig(billing_labels=BILLING_LABELS), stack, backend, namespaces, clock)
+    evaluator = parts.evaluator
     offload = ThreadOffload()
     stores = {
         resource.plural: Store(
@@ -116,32 +96,11 @@ async def a_stored_registry(
         for resource in RESOURCES
         if resource.is_stored
     }
-    metered = MeteredClusterReader(stack.reader, resolver, namespaces, clock)
-    sources = ReportSources(
+    sources = parts.report_sources(
+        Pacer(lambda _seconds: asyncio.sleep(0)),
         restore_gaps=lambda: asyncio.sleep(0, []),  # Only etcd has the log that reveals a restore.
-        reader=stack.reader,
-        transactor=stack.transactor,
-        backend=backend,
-        namespaces=namespaces,
-        metered=metered,
-        views=scans,
-        workloads=WorkloadRecorder(stack.reader, stack.transactor, ViewCache(), clock),
-        dependencies=dependencies,
-        pacer=Pacer(lambda _seconds: asyncio.sleep(0)),
-        lifetime_grace=timedelta(days=1),
-        billing_labels=BILLING_LABELS,
     )
-    computed = computed_kinds(
-        stores[SHOOT.plural].options,
-        NewestRecords(stack.reader, stack.transactor),
-        dependencies,
-        resolver,
-        metered,
-        evaluator.views,
-        sources,
-        UncheckedReferences(),
-        max_object_bytes=1024 * 1024,
-    )
+    computed = computed_kinds(parts, sources, stores[SHOOT.plural].options, UncheckedReferences())
     served: Mapping[str, Rest] = {**stores, **computed}
     tasks = [asyncio.ensure_future(stack.reflector.run()), asyncio.ensure_future(evaluator.run())]
     try:
@@ -150,12 +109,11 @@ async def a_stored_registry(
             served,
             backend,
             stack.reader,
-            dependencies,
             namespaces,
-            resolver,
+            parts.resolver,
             sources,
             evaluator,
-            recorder,
+            parts.refusals,
             stack.reflector,
         )
     finally:

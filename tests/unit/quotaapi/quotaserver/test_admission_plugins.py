@@ -13,8 +13,7 @@ from tests.helpers.facts import mentions
 def running(*disabled: str) -> set[str]:
     """Returns the names of the plugins in both chains of a server that belongs to a cluster."""
     config = QuotaConfig(disable_admission_plugins=disabled)
-    stub = MagicMock()
-    built = build_plugins(config, stub, stub, stub, stub, stub)
+    built = build_plugins(MagicMock(), MagicMock(config=config), MagicMock())
     chains = built.for_clients, built.for_controllers
     return {type(plugin).__name__ for chain in chains for plugin in (*chain.mutating, *chain.validating)}
 
