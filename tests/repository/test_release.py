@@ -142,6 +142,16 @@ def test_the_wheel_has_every_file_and_provides_the_plugin(release: Path, tmp_pat
     assert __version__ in plugin.stdout
 
 
+def test_the_release_notes_leave_out_the_steps_for_earlier_commits() -> None:
+    (program,) = re.findall(r"awk '(.*)' CHANGELOG.md", (ROOT / ".github/workflows/release.yaml").read_text())
+
+    notes = run("awk", program, str(ROOT / "CHANGELOG.md")).stdout
+
+    assert notes.strip()
+    assert "git diff COMMIT" not in notes
+    assert "git diff COMMIT" in (ROOT / "CHANGELOG.md").read_text()
+
+
 def test_the_workflows_pass_actionlint() -> None:
     checked = run("actionlint", *map(str, (ROOT / ".github/workflows").iterdir()))
 
