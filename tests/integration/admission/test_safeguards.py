@@ -1,8 +1,13 @@
 """Settings that could never have their effect are refused: with 422 in a create, and with 403 in an update."""
 
+from unittest.mock import AsyncMock, Mock
+
 import pytest
 
-from admission.plugins.ineffective_settings import IneffectiveSettings
+from admission.chain import Chain
+from admission.plugins.budget_period import BudgetPeriod
+from admission.plugins.metering.meter_expressions import MeterExpressions
+from admission.plugins.safeguards import Safeguards
 from tests.helpers.clients.api import path_of
 from tests.helpers.facts import mentions
 from tests.helpers.objects.admission_examples import creating, updating
@@ -19,6 +24,11 @@ from tests.helpers.objects.builders import (
 from tests.helpers.status_errors import raises_status
 
 MERGE = {"Content-Type": "application/merge-patch+json"}
+
+
+def plugins(grace_seconds):
+    clusters = AsyncMock(**{"metering.return_value": Mock(meters={}, clusters=())})
+    return Chain(validating=[MeterExpressions(clusters), BudgetPeriod(AsyncMock(), grace_seconds), Safeguards()])
 
 
 def a_budget(**budget):
@@ -104,7 +114,7 @@ async def test_a_setting_without_effect_is_refused(api, wrong, right, field):
 
 @pytest.mark.parametrize(("wrong", "right", "field"), REFUSED.values(), ids=REFUSED)
 async def test_a_stored_setting_without_effect_may_stay(wrong, right, field):
-    plugin = IneffectiveSettings(24 * 3600)
+    plugin = plugins(24 * 3600)
     labelled = wrong | {"metadata": wrong["metadata"] | {"labels": {"team": "blue"}}}
 
     await plugin.validate(updating(labelled, wrong))
@@ -113,9 +123,9 @@ async def test_a_stored_setting_without_effect_may_stay(wrong, right, field):
 
 
 async def test_the_servers_grace_decides_which_periods_can_expire_clusters():
-    await IneffectiveSettings(23 * 3600).validate(creating(a_budget(period="Day", whenSpent="Expire")))
+    await plugins(23 * 3600).validate(creating(a_budget(period="Day", whenSpent="Expire")))
     with raises_status(422, "--lifetime-grace", 168):
-        await IneffectiveSettings(168 * 3600).validate(creating(a_budget(period="Week", whenSpent="Expire")))
+        await plugins(168 * 3600).validate(creating(a_budget(period="Week", whenSpent="Expire")))
 
 
 @pytest.mark.parametrize(
