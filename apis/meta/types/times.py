@@ -48,6 +48,14 @@ def parse_rfc3339(text: str) -> datetime:
     return moment
 
 
+def time_or_none(text: str | None) -> datetime | None:
+    """Like `parse_rfc3339`, but returns None if the text is missing or invalid."""
+    try:
+        return parse_rfc3339(text) if text else None
+    except ValueError:
+        return None
+
+
 def month_around(day: date) -> tuple[date, date]:
     """Returns the first day of the month that contains `day`, and the first day of the following month."""
     return day.replace(day=1), date(day.year + day.month // 12, day.month % 12 + 1, 1)

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from admission.quota.model.spending import millis_of, moment_of
 from admission.quota.model.usage import Usage
-from admission.shoots.budget_expiration import renews_before
+from admission.shoots.dates import renews_before
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.reports.usagereport import EndReason

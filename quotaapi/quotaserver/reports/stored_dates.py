@@ -5,9 +5,8 @@ from datetime import datetime
 from typing import NamedTuple
 
 from admission.quota.model.views import QuotaView
-from admission.shoots.budget_expiration import Deadlines, annotations_of, deadlines_of, renews_before
+from admission.shoots.dates import Deadlines, ShootDates, is_lifted
 from admission.shoots.kind import SHOOT_KIND
-from admission.shoots.lifetimes import regular_expiration_of
 from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.garden.v1beta1.reports.usagereport import EndReason
 from apis.meta.types.times import parse_rfc3339
@@ -17,7 +16,10 @@ from quotaapi.quotaserver.reports.prediction import End
 
 
 class StoredDates(NamedTuple):
-    """An object's dates. `regular` is its expiration without any budget. The last three fields are for a Shoot."""
+    """An object's dates. `regular` is its expiration without any budget. The last three fields are for a Shoot.
+
+    Unlike `ShootDates`, it doesn't keep the annotations, so it is small enough to be remembered for every object.
+    """
 
     regular: datetime | None
     is_terminating: bool
@@ -29,9 +31,7 @@ class StoredDates(NamedTuple):
         """Returns the earliest date. A deadline doesn't count if its budget renews first, because that lifts it."""
         end = End(self.regular, EndReason.EXPIRATION) if self.regular else None
         for ref, time in self.deadlines.items():
-            quota = quota_by_key(ref.key)
-            is_lifted = quota and quota.budget and renews_before(quota.budget.period, now, time)
-            if not is_lifted and (end is None or time < end.time):
+            if not is_lifted(time, quota_by_key(ref.key), now) and (end is None or time < end.time):
                 end = End(time, EndReason.BUDGET_SPENT, ref)
         return end
 
@@ -42,5 +42,5 @@ def stored_dates(obj: Object) -> StoredDates:
         text = text_at(obj, "spec", "expirationTime")
         return StoredDates(parse_rfc3339(text) if text else None, is_terminating(obj), {})
     (binding_key,) = SHOOT_KIND.bindings(obj)
-    deadlines = deadlines_of(annotations_of(obj))
-    return StoredDates(regular_expiration_of(obj), is_terminating(obj), deadlines, binding_key, obj["metadata"]["uid"])
+    dates = ShootDates.of(obj)
+    return StoredDates(dates.regular, dates.is_terminating, dates.deadlines, binding_key, obj["metadata"]["uid"])

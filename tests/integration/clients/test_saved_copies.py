@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from admission.shoots.lifetimes import expiration_of, path_of
+from admission.shoots.dates import ShootDates
+from admission.shoots.lifetimes import path_of
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
@@ -76,7 +77,7 @@ def test_a_date_that_has_passed_is_refused(server: ServerProcess, saved: Object,
     told = user.run(f"kubectl -n garden-dev {command}", status=1)
 
     shoot = server.request("GET", SHOOT).json()
-    assert (shoot["metadata"]["uid"], expiration_of(shoot)) == (saved["metadata"]["uid"], EXTENDED)
+    assert (shoot["metadata"]["uid"], ShootDates.of(shoot).expires) == (saved["metadata"]["uid"], EXTENDED)
     assert mentions(told, "Forbidden", OLD_DATE)
     assert path_of(EXPIRATION) in told
 
@@ -98,4 +99,4 @@ def test_an_outdated_replacement_is_a_conflict_so_that_a_provisioner_retries(use
 def test_an_update_of_the_status_ignores_the_date(server: ServerProcess, user: Workplace) -> None:
     user.run("kubectl replace --subresource=status -f saved.yaml")
 
-    assert expiration_of(server.request("GET", SHOOT).json()) == EXTENDED
+    assert ShootDates.of(server.request("GET", SHOOT).json()).expires == EXTENDED
