@@ -23,6 +23,7 @@ from apis.meta.unstructured import text_at
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.reports.prediction import End, RunningBudget, RunningShoot
+from quotaapi.quotaserver.reports.remembered import fingerprint_of
 from quotaapi.quotaserver.reports.sources import ReportSources
 from quotaapi.quotaserver.reports.stored_dates import StoredDates, stored_dates
 
@@ -44,13 +45,12 @@ class PredictionReader:
 
     def stored(self, record: Record) -> StoredDates:
         """Reads a Shoot or a claim, and remembers the result, because each page of a report looks at every object."""
-        # Revisions recur after a restore, so the body counts too. Python computes its hash only once.
-        version = (record.mod_revision, hash(record.body))
-        known: tuple[object, StoredDates] | None = self._sources.stored_ends.get(None, record.key)
-        if known is None or known[0] != version:
-            known = (version, stored_dates(record.object()))
-            self._sources.stored_ends.put(None, record.key, known, _STORED_DATES_BYTES)
-        return known[1]
+        fingerprint = fingerprint_of(record)
+        dates: StoredDates | None = self._sources.stored_ends.get(None, record.key, fingerprint)
+        if dates is None:
+            dates = stored_dates(record.object())
+            self._sources.stored_ends.put(None, record.key, dates, _STORED_DATES_BYTES, fingerprint)
+        return dates
 
     def stored_end(self, stored: StoredDates) -> End | None:
         """Returns an object's end without any prediction."""

@@ -4,11 +4,12 @@ import pytest
 
 from admission.quota.history.spending_history import add_days
 from admission.quota.model.books import Day, Owners
+from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import NanoHours
 from quotaapi.quotaserver.reports.bill import closed_days
-from quotaapi.quotaserver.reports.remembered import Remembered
+from quotaapi.quotaserver.reports.remembered import Remembered, fingerprint_of
 from tests.helpers.in_process.world import World, costs
 
 
@@ -69,3 +70,15 @@ async def test_a_later_bill_by_cluster_reads_no_history(world: World, asked: str
 
     assert await world.bill(asked) == first
     assert world.registry.backend.ranges == ranges
+
+
+def test_a_result_is_only_returned_for_the_record_that_it_came_from() -> None:
+    remembered = Remembered[str](max_bytes=100)
+    record = Record("key", 7, 0, b"before")
+    rewritten = Record("key", 8, 0, b"before")
+    restored = Record("key", 7, 0, b"after")
+
+    remembered.put(None, "key", "result", 1, fingerprint_of(record))
+
+    found = [remembered.get(None, "key", fingerprint_of(current)) for current in (record, rewritten, restored)]
+    assert found == ["result", None, None]
