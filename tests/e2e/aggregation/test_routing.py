@@ -1,5 +1,6 @@
 """A server that is registered without Helm either works, whichever way kube-apiserver routes, or `doctor` says why."""
 
+import os
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
@@ -10,6 +11,7 @@ from pathlib import Path
 from uuid import uuid4
 
 import pytest
+import yaml
 
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd
@@ -25,6 +27,7 @@ from tests.helpers.server.python_process import python
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
 GUIDE = "docs/tasks/register.md"
+MONITORING = "docs/tasks/monitoring.md"
 ROUTING = "--enable-aggregator-routing"
 ADDRESS = "198.51.100.1"
 OTHER_ADDRESS = "198.51.100.2"
@@ -128,6 +131,21 @@ def test_the_guide_works_with_an_ip_address_if_kube_apiserver_routes_to_endpoint
         cluster.kubectl("create", "namespace", namespace)
         cluster.kubectl("delete", "namespace", namespace, "--wait=false")
         cluster.wait(lambda: is_namespace_gone(cluster, namespace))
+
+
+def test_the_guides_token_can_read_only_the_metrics(site: Site, tmp_path: Path) -> None:
+    site.move_to(ADDRESS)
+    site.cluster.shell('cd "$FOLDER"\n' + example(MONITORING, "registered-token"), FOLDER=str(tmp_path))
+    job, _ = yaml.safe_load(example(MONITORING, "registered-jobs"))["scrape_configs"]
+    token = (tmp_path / job["authorization"]["credentials_file"]).read_text().strip()
+    server = (f"--server={job['scheme']}://127.0.0.1:{site.port}", "--insecure-skip-tls-verify", f"--token={token}")
+    get = partial(site.cluster.kubectl, *server, "get", "--raw", config=Path(os.devnull), check=False)
+
+    with site.serving():
+        site.cluster.wait(site.works)
+
+        assert b"quotaapi_" in get("/metrics").stdout
+        assert b"Forbidden" in get(f"{GROUP_PATH}/quotas").stderr
 
 
 def test_only_the_last_valid_target_is_used(site: Site) -> None:
