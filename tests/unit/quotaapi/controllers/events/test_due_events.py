@@ -8,7 +8,7 @@ from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, EXPIRATION
 from apis.garden.v1beta1.quotas.quotadecision import status_of
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
-from quotaapi.controllers.events.due_events import RECENT, expiration_notice, limit_event, request_event
+from quotaapi.controllers.events.due_events import RECENT, expiration_reminder, limit_event, request_event
 from quotaapi.kube.events import ClusterEvent
 from tests.helpers.objects.builders import a_quota, a_request, a_shoot
 
@@ -91,15 +91,15 @@ def test_a_change_is_reported_as_long_as_the_cluster_knows_the_name() -> None:
     ],
 )
 def test_users_are_told_three_times_before_a_cluster_expires(left: timedelta, reason: str | None) -> None:
-    event = expiration_notice(expiring(left), NOW)
+    event = expiration_reminder(expiring(left), NOW)
 
     assert (event.reason if event is not None else None) == reason
 
 
-def test_a_cluster_that_is_being_deleted_needs_no_notice() -> None:
+def test_a_cluster_that_is_being_deleted_needs_no_reminder() -> None:
     going = expiring(timedelta(hours=1), deletionTimestamp=format_rfc3339(NOW))
 
-    assert expiration_notice(going, NOW) is None
+    assert expiration_reminder(going, NOW) is None
 
 
 def named(reason: str = "NearLimit", happened: datetime = NOW, **reference: str) -> str:
@@ -147,21 +147,21 @@ def test_each_state_of_a_budget_has_an_event_although_the_reason_and_hour_are_th
 
 
 @pytest.mark.parametrize("is_chosen", [False, True])
-def test_a_notice_only_suggests_a_grant_if_that_would_move_the_date(is_chosen: bool) -> None:
+def test_a_reminder_only_suggests_a_grant_if_that_would_move_the_date(is_chosen: bool) -> None:
     shoot = expiring(timedelta(hours=1))
     annotations = shoot["metadata"]["annotations"]
     if is_chosen:
         annotations[CHOSEN_EXPIRATION] = annotations[EXPIRATION]
 
-    event = expiration_notice(shoot, NOW)
+    event = expiration_reminder(shoot, NOW)
 
     assert event is not None
     assert (EXPIRATION in event.message) == is_chosen
     assert ("granted" in event.message) != is_chosen
 
 
-def test_once_access_has_ended_a_notice_only_points_to_the_quotas_owner() -> None:
-    event = expiration_notice(expiring(timedelta(hours=1)), NOW, has_access=False)
+def test_once_access_has_ended_a_reminder_only_points_to_the_quotas_owner() -> None:
+    event = expiration_reminder(expiring(timedelta(hours=1)), NOW, has_access=False)
 
     assert event is not None
     assert [word in event.message for word in ("owner", "ended", "granted", EXPIRATION)] == [True, True, False, False]
