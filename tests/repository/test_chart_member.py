@@ -77,9 +77,16 @@ def test_only_the_reader_groups_are_bound(values: Object, groups: list[str] | No
 
 
 @pytest.mark.parametrize("values", [TRIAL, MEMBER], ids=["hub", "member"])
-def test_on_gke_the_readers_must_be_named(values: Object) -> None:
-    gke = "--kube-version=v1.34.1-gke.1829001"
-
+@pytest.mark.parametrize(
+    "gke",
+    [
+        "--kube-version=v1.34.1-gke.1829001",
+        # Argo CD passes the cluster's APIs, but only the numbers of its version.
+        "--api-versions=networking.gke.io/v1",
+        "--api-versions=nodemanagement.gke.io/v1alpha1",
+    ],
+)
+def test_on_gke_the_readers_must_be_named(values: Object, gke: str) -> None:
     assert mentions(helm(values, gke).stderr, "GKE", "readerGroups")
     for groups in ([], ["staff"]):
         assert helm(values | {"readerGroups": groups}, gke).returncode == 0
