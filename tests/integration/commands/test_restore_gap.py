@@ -1,5 +1,6 @@
 """The bill lists the time that a restore or an import has lost, even without a meter."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -7,6 +8,7 @@ import pytest
 
 from apis.meta.types.times import format_rfc3339
 from quotaapi.__main__ import main
+from tests.helpers.etcd.filling import call, set_alarm
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.snapshots import restore_snapshot, save_snapshot
 from tests.helpers.facts import mentions
@@ -93,3 +95,43 @@ def test_running_servers_list_the_gap_of_etcds_own_restore(
         restore_snapshot(own_etcd, tmp_path / "saved")
 
         assert gaps(first) == gaps(second) == [GAP]
+
+
+@pytest.fixture
+def restored_etcd(tmp_path: Path, clock: SetClock, own_etcd: EtcdProcess) -> EtcdProcess:
+    """An etcd that has been restored, and that no server has used since."""
+    with clock.server(tmp_path / "data", own_etcd.endpoint) as server:
+        create_a_shoot(server)
+        save_snapshot(own_etcd, tmp_path / "saved")
+    clock.set(RESTORE)
+    restore_snapshot(own_etcd, tmp_path / "saved")
+    return own_etcd
+
+
+@pytest.mark.parametrize("alarm", ["NOSPACE", "CORRUPT"])
+def test_bills_list_the_gap_while_etcd_cannot_store_it(
+    tmp_path: Path, clock: SetClock, restored_etcd: EtcdProcess, alarm: str
+) -> None:
+    url = restored_etcd.endpoint
+    later = RESTORE + timedelta(minutes=5)
+    longer_gap = GAP | {"endTime": format_rfc3339(later)}
+    asyncio.run(set_alarm(url, "ACTIVATE", alarm))
+
+    with clock.server(tmp_path / "data", url) as server:
+        response = server.request("GET", "bills?from=2026-12-01&to=2026-12-01")
+        assert response.ok, response.text
+        assert gaps(server) == [GAP]
+
+        # Like refused writes, these lengthen etcd's log without a new revision, until it no longer looks restored.
+        for _ in range(100):
+            asyncio.run(call(url, "maintenance/alarm", {"action": "GET"}))
+        clock.set(later)
+        assert gaps(server) == [longer_gap]
+
+        asyncio.run(set_alarm(url, "DEACTIVATE", alarm))
+        wait_until(lambda: server.request("POST", "cloudprofiles", a_profile(name="other")).ok)
+        assert gaps(server) == [longer_gap]
+
+    clock.set(later + timedelta(hours=1))
+    with clock.server(tmp_path / "data", url) as server:
+        assert gaps(server) == [longer_gap]
