@@ -52,7 +52,9 @@ def shell(command: str, directory: Path, **environment: str) -> subprocess.Compl
 @pytest.mark.parametrize("release", BINARIES)
 def test_the_job_saves_an_etcd_and_the_guide_restores_it(release, tmp_path) -> None:
     old, new = (EtcdProcess(tmp_path / name, binary=BINARIES[release]) for name in ("old", "new"))
-    restore = example(GUIDE, "restore-3.4" if release.startswith("etcd-3.4.") else "restore")
+    restore = example(GUIDE, "restore")
+    if release.startswith("etcd-3.4."):
+        restore = restore.replace("etcdutl", "etcdctl")
     tools = f"{Path(old.binary).resolve().parent}:/usr/bin:/bin"
     if shell(f"{restore.split()[0]} version", tmp_path, PATH=tools).returncode:
         pytest.skip(f"the tools of {release} do not run")
