@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from apis.meta.files import is_file
 from apis.meta.storage.transaction import TransactionError
 from storage.etcd.client import Client
 from storage.interface import StorageError
@@ -127,7 +128,7 @@ def _suitable(binaries: list[Binary], written_by: Version) -> list[Binary]:
 
 def _written_by(database: Path) -> Version:
     """Returns the major and minor version of the etcd that wrote a database file, or an empty tuple if unknown."""
-    if not database.is_file() or not database.stat().st_size:
+    if not is_file(database) or not database.stat().st_size:
         return ()
     with database.open("rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
         found = _CLUSTER_VERSION.findall(data)

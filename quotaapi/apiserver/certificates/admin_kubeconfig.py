@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from apis.meta.encoding import codec
+from apis.meta.files import exists
 from apis.meta.unstructured import dict_at, list_at, text_at
 from apis.meta.values import Object
 from quotaapi.apiserver.certificates.authorities import ServerCertificate
@@ -47,7 +48,7 @@ class AdminAccess:
 
     def check_kubeconfig(self) -> None:
         """Raises FileExistsError if `write_kubeconfig` would overwrite someone else's file or credentials."""
-        if self.kubeconfig.exists() and not _has_only_own_users(self.kubeconfig):
+        if exists(self.kubeconfig) and not _has_only_own_users(self.kubeconfig):
             raise FileExistsError(
                 f"refusing to overwrite {self.kubeconfig.name} in {self.kubeconfig.parent}, because it has "
                 "contents that quotaapi didn't create. Move it elsewhere, or use another --data-dir"
@@ -59,7 +60,7 @@ class AdminAccess:
         trusted = only_certificates(self.ca.read_bytes())
         cluster = {"server": self.url, "certificate-authority-data": b64encode(trusted).decode()}
         user = {"client-certificate-data": _inline(self.cert), "client-key-data": _inline(self.key)}
-        stored = codec.decode_yaml(self.kubeconfig.read_bytes()).value if self.kubeconfig.exists() else {}
+        stored = codec.decode_yaml(self.kubeconfig.read_bytes()).value if exists(self.kubeconfig) else {}
         wanted = {
             "apiVersion": "v1",
             "kind": "Config",

@@ -1,5 +1,6 @@
 """Reads the files that `why` checks, and finds the objects in them that affect other objects."""
 
+import stat
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
@@ -49,10 +50,10 @@ def _objects_in(file: BinaryIO, name: str) -> list[Object]:
 def _manifests_in(directory: Path, *, recursive: bool) -> Iterator[Path]:
     """Yields the files that `kubectl apply` reads from a directory, in the same order."""
     for path in sorted(directory.iterdir()):
-        if path.is_dir():
-            if recursive and not path.is_symlink():
+        if stat.S_ISDIR(path.lstat().st_mode):  # Unlike `is_dir`, this fails for a directory that can't be reached.
+            if recursive:
                 yield from _manifests_in(path, recursive=True)
-        elif path.suffix in _EXTENSIONS:
+        elif path.suffix in _EXTENSIONS and not path.is_dir():
             yield path
 
 
