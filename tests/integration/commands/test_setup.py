@@ -31,6 +31,12 @@ case "$*" in
 esac
 """
 """An interpreter called NAME. Files in the clone, such as `offline`, tell its pip how to fail."""
+PYENV_SHIM = """#!/bin/sh
+test -e .python-version || exec INSTALLED "$@"
+echo "pyenv: version $(cat .python-version) is not installed (set by $PWD/.python-version)" >&2
+exit 127
+"""
+"""Like pyenv's shims, it doesn't run the installed Python in a folder that asks for another version."""
 POSIX_TOOLS = ("bash", "cat", "cksum", "cp", "dirname", "ln", "mkdir", "rm", "sed", "tail", "tee")
 
 
@@ -109,6 +115,21 @@ def test_an_old_python_is_refused_with_a_way_to_get_a_new_one(clone: Clone) -> N
 
     assert "uv python install 3.14" in clone.refusal()
     assert not (clone.root / ".venv").exists()
+
+
+@pytest.mark.parametrize("environment", [{}, {"PYTHON": "python3.15"}])
+def test_a_python_that_pyenv_hides_can_be_named_by_its_path(clone: Clone, environment, tmp_path: Path) -> None:
+    shutil.copy(ROOT / ".python-version", clone.root)
+    installed = tmp_path / "3.15.1"
+    installed.write_text(PYTHON.replace("command -v NAME", f"echo {installed}").replace("NAME", "3.15.1"))
+    installed.chmod(0o755)
+    for name in ("python3", "python3.15"):
+        clone.add_program(name, PYENV_SHIM.replace("INSTALLED", str(installed)))
+    clone.given("durable")
+
+    assert 'PYTHON="$(pyenv prefix 3.15)/bin/python"' in clone.refusal(**environment)
+    assert (clone.setup("--serve", PYTHON=str(installed)), clone.python()) == (["venv", "pip ."], "3.15.1")
+    assert clone.setup() == ["pip .[etcd,test]"]
 
 
 def test_package_managers_are_asked_until_one_has_a_durable_etcd(clone: Clone) -> None:
