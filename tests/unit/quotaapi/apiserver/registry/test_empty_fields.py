@@ -7,16 +7,20 @@ from typing import Any
 
 import pytest
 
+from admission.attributes import CreateAttributes
 from apis.garden.v1beta1.register import RESOURCES
-from apis.meta.encoding.codec import encode
+from apis.meta.encoding.codec import decode_json, encode
 from apis.meta.errors import StatusError
 from apis.meta.fieldmanager.apply import LAST_APPLIED
 from apis.meta.schema.structural import ListOf, MapOf, Struct
 from apis.meta.storage.record import encode_body
 from apis.meta.storage.transaction import Put, Transaction
+from apis.meta.user import UserInfo
 from apis.meta.values import Object
+from quotaapi.apiserver.registry import empty_fields
 from tests.helpers.in_process.registry_rig import NAMESPACE, Rig, merging
 from tests.helpers.objects.builders import a_binding, a_claim, a_request, a_shoot, an_object
+from tests.helpers.pace import times_longer
 from tests.helpers.status_errors import raises_status
 
 Keys = tuple[str | int, ...]
@@ -460,6 +464,25 @@ async def test_a_price_without_a_metric_is_only_refused_for_that(metric, conditi
     meter = example("Meter", spec={"namespaceSelector": {}, "prices": [{"perHour": "1", **metric, **condition}]})
 
     assert await outcome(Rig(KINDS["Meter"]).create(meter)) == (422, {"spec.prices[0].metric"})
+
+
+@pytest.mark.parametrize(
+    ("aws", "status"),
+    [({"workers": [{}] * 830_000}, 422), ({"zones": ["a"] * 600_000}, 422), ({"workers": [{}] * 80_000}, 200)],
+    ids=["groups", "zones", "groups within the size limit"],
+)
+async def test_a_huge_manifest_in_the_annotation_costs_about_as_much_as_parsing_it(aws, status) -> None:
+    resource = KINDS["Shoot"]
+    text = encode({"kind": None, "spec": {"cloud": {"aws": aws}}})
+    annotated = a_shoot("a", namespace=NAMESPACE)
+    annotated["metadata"]["annotations"] = {LAST_APPLIED: text.decode()}
+    attributes = CreateAttributes(resource, NAMESPACE, "a", UserInfo("alice"), annotated)
+
+    assert times_longer(lambda: empty_fields.check(attributes), lambda: decode_json(text)) < 8
+    assert await outcome(Rig(resource).create(annotated)) == (
+        status,
+        {"metadata.annotations"} if status == 422 else set(),
+    )
 
 
 async def test_in_a_merge_patch_null_removes_a_field() -> None:
