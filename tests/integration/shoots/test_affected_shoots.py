@@ -8,9 +8,9 @@ import pytest
 from apis.garden.v1beta1.gardener.secretbindings import PROFILE_LABEL
 from apis.garden.v1beta1.gardener.shoot import CREATION_TIME, EXPIRATION
 from apis.meta.types.times import format_rfc3339, parse_rfc3339
-from tests.helpers.clients.api import Api
+from tests.helpers.clients.api import Answer, Api
 from tests.helpers.facts import mentions
-from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_request, a_shoot, a_worker
+from tests.helpers.objects.builders import MACHINES, a_binding, a_profile, a_quota, a_request, a_shoot, a_worker
 from tests.helpers.waiting import until
 
 pytestmark = [pytest.mark.integration, pytest.mark.asyncio]
@@ -248,3 +248,59 @@ async def test_a_new_storage_class_names_the_usage_that_moves(api: Api, types: s
         return stored["status"]["used"].get("storage.premium") == "1800Gi"
 
     await until(has_moved)
+
+
+STANDARD = {"storage": {"class": "standard"}}
+
+
+async def patch_profile(api: Api, patch: dict) -> Answer:
+    return await api.request(
+        "PATCH", "cloudprofiles/aws", patch, headers={"Content-Type": "application/merge-patch+json"}
+    )
+
+
+@pytest.mark.parametrize("in_use", [False, True], ids=["unused", "used with standard volumes"])
+@pytest.mark.parametrize(
+    ("types", "index", "change"), [("machineTypes", 0, STANDARD), ("volumeTypes", 1, {"class": "standard"})]
+)
+async def test_a_new_storage_class_warns_although_no_volume_moves_yet(api: Api, types, index, change, in_use) -> None:
+    await api.have(a_profile(), a_binding(), *([a_shoot()] if in_use else []))
+    profile = (await api.request("GET", "cloudprofiles/aws")).body
+    changed = profile["spec"]["aws"]["constraints"][types][index]
+    changed |= change
+
+    (warning,) = (await api.request("PUT", "cloudprofiles/aws", profile)).warnings
+    labelled = await patch_profile(api, {"metadata": {"labels": {"a": "b"}}})
+
+    assert mentions(warning, f"spec.aws.constraints.{types}", changed["name"])
+    assert re.findall(r"storage\.\w+", warning) == ["storage.standard", "storage.premium"]
+    assert (labelled.status, labelled.warnings) == (200, ())
+
+
+@pytest.mark.parametrize(
+    "before",
+    [None, a_profile(), a_profile(machines={"local": MACHINES["small"] | STANDARD}, volumes={"gp2": "standard"})],
+    ids=["new profile", "new machine type", "new volume class"],
+)
+async def test_a_machine_type_that_starts_to_hide_a_volume_class_warns(api: Api, before: dict | None) -> None:
+    profile = a_profile(machines={**MACHINES, "local": MACHINES["small"] | STANDARD})
+    if before is None:
+        answer = await api.create(profile)
+    else:
+        assert (await api.create(before)).warnings == ()
+        answer = await patch_profile(api, {"spec": profile["spec"]})
+
+    (warning,) = answer.warnings
+    assert mentions(warning, "local", "storage.standard", "storage.premium")
+
+
+async def test_on_openstack_a_new_storage_class_replaces_that_of_the_machines_own_volume(api: Api) -> None:
+    def spec(**storage: object) -> dict:
+        machine = {"name": "medium", **MACHINES["small"], "volumeType": "ceph", "volumeSize": "20Gi", **storage}
+        return {"spec": {"openstack": {"constraints": {"machineTypes": [machine]}}}}
+
+    assert (await api.create(a_profile() | spec())).warnings == ()
+
+    (warning,) = (await patch_profile(api, spec(**STANDARD))).warnings
+
+    assert re.findall(r"storage\.\w+", warning) == ["storage.standard", "storage.ceph"]
