@@ -6,7 +6,7 @@ from typing import Any
 
 from admission.attributes import CreateAttributes, DeleteAttributes, UpdateAttributes
 from admission.cluster_lookups import NamespacePhase
-from admission.quota.model.views import BindingView, QuotaLifetime, binding_view, lifetime_of
+from admission.quota.model.views import BindingView, QuotaLifetime, QuotaView, binding_view, lifetime_of
 from admission.shoots.prices.charges import ShootCharge, charge
 from apis.garden.storage_keys import object_key
 from apis.garden.v1beta1.register import BY_KIND
@@ -185,6 +185,9 @@ class FakeLookups:
 
     async def binding(self, key: str) -> BindingView | None:
         return binding_view(record_of(self.bound)) if self.bound else None
+
+    async def bound_quotas(self, shoot: Object) -> Sequence[QuotaView]:
+        return ()
 
     async def stored_prices(self, namespace: str, name: str) -> Mapping[str, Any] | None:
         return self.prices

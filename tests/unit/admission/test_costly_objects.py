@@ -12,9 +12,10 @@ from apis.meta.field_errors import MAX_ERRORS, MAX_SHOWN, ErrorType
 from apis.meta.fieldmanager.apply import Applier, Apply
 from apis.meta.fieldmanager.managed_fields import APPLY, UPDATE, Entries, capped
 from apis.meta.fieldmanager.managed_fields_updater import ManagedFieldsUpdater
+from apis.meta.storage.record import Record, encode_body
 from apis.meta.structured_merge import field_set
 from apis.meta.values import Object
-from tests.helpers.objects.builders import a_quota, a_shoot, a_worker
+from tests.helpers.objects.builders import MACHINES, a_profile, a_quota, a_shoot, a_worker
 from tests.helpers.pace import times_longer
 
 LONG = "a" * 10_000
@@ -75,8 +76,10 @@ def test_refusals_of_machine_types_are_limited_in_number_and_length() -> None:
     shoot = a_shoot(workers=[a_worker(name=f"w{n}") for n in range(MAX_ERRORS + 1)])
     quota = a_quota()
     quota["spec"]["machineTypes"] = [f"{LONG}{n}" for n in range(3)]
+    profile = a_profile(machines=dict.fromkeys(quota["spec"]["machineTypes"], MACHINES["small"]))
+    record = Record("long-names", 1, 0, encode_body(profile))
 
-    found = list(forbidden_type_messages(shoot, None, None, [quota_view("key", quota)]))
+    found = list(forbidden_type_messages(shoot, None, record, [quota_view("key", quota)]))
 
     assert len(found) == MAX_ERRORS
     assert len(found[0]) < 2 * MAX_SHOWN
