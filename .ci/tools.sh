@@ -40,6 +40,7 @@ deployment_tools=$(conda_bin "tools-$(cksum <<<"${tools[*]}" | cut -d' ' -f1)" "
 kube=$(conda_bin kubernetes-1.34.3 kubernetes-{server,client}=1.34.3)
 PYTHON=$(conda_bin "python-$(<.python-version)" "python=$(<.python-version)")/python
 export PYTHON
+newer_python=$(conda_bin python-3.15 python=3.15)/python
 nodejs=$(conda_bin nodejs-26 nodejs=26)
 # The validator of FOCUS files needs Python 3.12. Its folder comes last, so that this Python hides no other.
 focus=$(conda_bin focus-validator-2.2.1 python=3.12 pip)
@@ -62,5 +63,18 @@ fi
 unset PYTHONDONTWRITEBYTECODE
 # The same order as in hack/test, so that a failure can be repeated.
 export PYTEST_ADDOPTS="${PYTEST_ADDOPTS:-} --randomly-seed=1 --durations=15"
+
+# Creates a virtual environment with quotaapi and the locked test tools: locked_venv PYTHON FOLDER
+locked_venv() {
+    local install=("$2/bin/python" -m pip install -qq --disable-pip-version-check --no-compile) rust
+    local locked=(--no-deps --require-hashes --requirement hack/requirements/test.txt)
+    "$1" -m venv "$2" || return
+    if ! "${install[@]}" --only-binary=:all: "${locked[@]}" 2>/dev/null; then
+        # For Python 3.15, orjson has no wheel below glibc 2.39. pip keeps the one that it compiles in its cache.
+        rust=$(command -v cargo) || rust=$(conda_bin rust-1.95 rust=1.95)/cargo || return
+        PATH=$PATH:${rust%/*} "${install[@]}" --prefer-binary "${locked[@]}" || return
+    fi
+    "${install[@]}" --no-index --no-build-isolation --editable .
+}
 
 say() { echo "$0, minute $((SECONDS / 60)): $*" >&2; }
