@@ -19,7 +19,7 @@ from apis.garden.v1beta1.quotas.refusal_causes import shortages_of
 from apis.meta.encoding.codec import decode_json, decode_yaml, encode
 from apis.meta.values import Object
 from quotaapi.__main__ import main
-from quotaapi.cli.demo.command import NOTICE
+from quotaapi.cli.demo.command import BANNER
 from tests.helpers.documented import example
 from tests.helpers.facts import mentions
 from tests.helpers.server.demo import Demo, lay_out_clone, running_demo
@@ -214,8 +214,8 @@ def test_the_demo_says_that_it_is_made_up_warns_of_nothing_and_leaves_nothing(tm
         later, _ = demo.process.communicate(timeout=60)
 
     assert page.status_code == 200
-    assert NOTICE in page.text
-    assert NOTICE in demo.output
+    assert BANNER in page.text
+    assert BANNER in demo.output
     assert not re.search("warning|error", demo.output.replace(str(tmp_path), ""), re.IGNORECASE)
     assert (later, demo.process.returncode) == ("", 0)
     assert list(tmp_path.iterdir()) == []
