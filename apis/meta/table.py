@@ -7,7 +7,7 @@ from typing import Any, Protocol
 
 from apis.meta.columns import AGE
 from apis.meta.resource import Column, Resource
-from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.times import time_or_none
 from apis.meta.unstructured import is_terminating
 from apis.meta.values import Object
 
@@ -117,10 +117,7 @@ def partial_metadata(obj: Object) -> Object:
 
 def age(value: object, now: datetime) -> str:
     """Formats the time that has passed since an RFC 3339 timestamp, or `<unknown>` if `value` isn't one."""
-    try:
-        moment = parse_rfc3339(value) if isinstance(value, str) else None
-    except ValueError:
-        moment = None
+    moment = time_or_none(value) if isinstance(value, str) else None
     return "<unknown>" if moment is None else human_duration(now - moment)
 
 

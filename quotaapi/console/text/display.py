@@ -21,7 +21,7 @@ from apis.garden.v1beta1.quotas.enforcement import enforcement_of, unenforced_te
 from apis.garden.v1beta1.quotas.quotarequest import terms_text
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.meta.types.quantity import NANOS
-from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.times import parse_rfc3339, time_or_none
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
 from quotaapi.console.text.names import full_name, quota_name_of, worded
@@ -128,10 +128,9 @@ def with_end(text: str, terms: ReadOnlyObject) -> str:
 
 def relative_time(text: str, now: datetime) -> str:
     """Formats an RFC 3339 time as "in 14 days" or "3 hours ago". Other text is returned unchanged."""
-    try:
-        seconds = (parse_rfc3339(text) - now).total_seconds()
-    except ValueError:
+    if (moment := time_or_none(text)) is None:
         return text
+    seconds = (moment - now).total_seconds()
     for unit, length in _SPANS:
         if abs(seconds) >= 2 * length:
             span = f"{round(abs(seconds) / length)} {unit}"

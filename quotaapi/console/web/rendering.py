@@ -24,7 +24,7 @@ from apis.garden.v1beta1.quotas.budget import deletion_sentence, unit_suffix
 from apis.garden.v1beta1.quotas.enforcement import enforced_despite_warn
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.quotas.quotarequest_conditions import outcome_of
-from apis.meta.types.times import parse_rfc3339
+from apis.meta.types.times import parse_rfc3339, time_or_none
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed
 from quotaapi.console.client.error_messages import faults
@@ -116,10 +116,9 @@ def urgency(text: str, now: datetime) -> str:
 
     The level is `over` if the deadline is within a day, `near` if it's within a week, and otherwise "".
     """
-    try:
-        left = parse_rfc3339(text) - now
-    except ValueError:
+    if (deadline := time_or_none(text)) is None:
         return ""
+    left = deadline - now
     return "over" if left < timedelta(days=1) else "near" if left < timedelta(weeks=1) else ""
 
 
