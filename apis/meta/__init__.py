@@ -4,7 +4,7 @@ values.py            the type of JSON objects, GroupVersion, and the decorator f
 unstructured.py      nested fields, owners and conditions of objects of any shape
 backoff.py           delays between retries
 clock.py             the wall clock
-files.py             checks for files that don't hide errors
+files.py             checks whether a file exists, without hiding errors
 token_bucket.py      a rate limit that can be overdrawn
 connections.py       detection of connections that have fallen silent
 coalesced_reads.py   one request for many concurrent readers

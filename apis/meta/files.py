@@ -1,4 +1,4 @@
-"""Checks for files that don't hide errors.
+"""Checks whether a file exists, without hiding errors.
 
 Since Python 3.14, the methods of `Path` with the same names return False for a file that can't be reached, for example
 in another user's directory. Use these functions wherever a missing file is skipped, replaced or reported as missing.

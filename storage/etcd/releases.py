@@ -80,7 +80,7 @@ def find_binary(environment: Mapping[str, str], database: Path | None = None) ->
     `database` is the database file or snapshot that etcd will open. An upgrade of that file can't be undone.
     So if the file exists, this function prefers the minor release of etcd that wrote it. If that release is
     no longer installed, the next minor release is used. Raises EmbeddedEtcdError if there is
-    no suitable binary.
+    no suitable binary, and OSError if `database` can't be reached.
     """
     written_by = _written_by(database) if database else ()
     if chosen := environment.get("QUOTAAPI_ETCD"):
