@@ -62,9 +62,11 @@ def _of_machines(listed: PriceList, before: PriceList, has_own_volumes: bool) ->
     by_classes = defaultdict(list)
     for name, machine in listed.machines.items():
         was = before.machines.get(name)
-        old = was.volume_class if was else machine.listed.get("volumeType", "")
-        if machine.volume_class:
+        if has_own_volumes:
+            old = was.volume_class if was else machine.listed.get("volumeType", "")
             by_classes[old, machine.volume_class].append(name)
+        elif machine.storage_class:
+            by_classes[was.storage_class if was else "", machine.storage_class].append(name)
 
     offered = [] if has_own_volumes else sorted(listed.classes)
     added = [name for name in offered if name not in before.classes]

@@ -304,3 +304,13 @@ async def test_on_openstack_a_new_storage_class_replaces_that_of_the_machines_ow
     (warning,) = (await patch_profile(api, spec(**STANDARD))).warnings
 
     assert re.findall(r"storage\.\w+", warning) == ["storage.standard", "storage.ceph"]
+
+
+@pytest.mark.parametrize("stray", ["gp2", ["gp2"]])
+async def test_outside_openstack_a_machine_types_volume_type_is_no_storage_class(api: Api, stray: object) -> None:
+    answer = await api.create(a_profile(machines={"small": MACHINES["small"] | {"volumeType": stray}}))
+    labelled = await patch_profile(api, {"metadata": {"labels": {"a": "b"}}})
+
+    assert (answer.status, labelled.status) == (201, 200)
+    (warning,) = answer.warnings
+    assert mentions(warning, "unknown field", "spec.aws.constraints.machineTypes[0].volumeType")
