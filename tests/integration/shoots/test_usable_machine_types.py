@@ -144,6 +144,19 @@ async def test_a_grant_only_lists_types_that_the_account_offers(api: Api, share,
     assert "garden-trial/total" not in warning
 
 
+@pytest.mark.parametrize("labelled", [False, True])
+async def test_a_grant_lists_no_other_accounts_type_once_the_profile_is_deleted(api: Api, labelled: bool) -> None:
+    await have_two_accounts(api, ["small"], None, labelled=labelled)
+    await api.have(a_request(metrics={"gpu": "1"}))
+    assert (await api.request("DELETE", "cloudprofiles/aws")).status == 200
+
+    answer = await api.request("PUT", "namespaces/garden-dev/quotarequests/request/approval", {"decision": "Grant"})
+
+    (warning,) = answer.warnings
+    assert mentions(warning, "no usable machine type")
+    assert "a2" not in warning
+
+
 async def test_a_misspelled_type_is_not_answered_with_a_retired_one(api: Api) -> None:
     await have_share(api)
 
