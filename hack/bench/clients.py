@@ -2,9 +2,11 @@
 
 import asyncio
 import time
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, field
+from itertools import starmap
+from urllib.parse import urlencode
 
 import aiohttp
 
@@ -115,6 +117,19 @@ async def request(server: Server | Etcd, method: str, path: str, body: Object | 
     """Sends a request and returns the JSON body of the response. Raises BenchError if the request fails."""
     async with session_for(server) as session:
         return await _request(session, method, path, body)
+
+
+async def read_pages(server: Server, paths_by_user: Mapping[str, str]) -> None:
+    """Reads all pages of one list for each user, all at once. Each path must have a query."""
+
+    async def read(user: str, path: str) -> None:
+        async with session_for(server) as session:
+            session.headers.update({"Impersonate-User": user, "Impersonate-Group": "system:masters"})
+            page = await _request(session, "GET", path)
+            while token := page["metadata"].get("continue"):
+                page = await _request(session, "GET", f"{path}&{urlencode({'continue': token})}")
+
+    await asyncio.gather(*starmap(read, paths_by_user.items()))
 
 
 async def read_text(server: Server, path: str) -> str:

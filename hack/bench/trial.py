@@ -42,6 +42,11 @@ _VIEWS = {
 }
 """`requests` finds nothing, so it shows how much of each command is the plugin's start."""
 
+_BILLS_AT_ONCE = {
+    user: f"{API}/bills?groupBy=item&limit=20000&quota={quota}"
+    for user, quota in {"finance": "", "sponsor": TOTAL, "approver": SHARE}.items()
+}
+
 
 def tables(
     checkout: Path, other: Path | None, sizes: Sequence[int], rounds: int, *, only: Sequence[str]
@@ -85,6 +90,9 @@ def _measure(sites: Sequence[Site], rounds: int, only: Sequence[str]) -> Iterato
     yield from views.tables()
     for site in sites:
         memory.add("at its peak", site.name, site.server.peak_resident_mb())
+        if not only:
+            asyncio.run(clients.read_pages(site.front, _BILLS_AT_ONCE))
+            memory.add("… after three users' bills by item at once", site.name, site.server.peak_resident_mb())
     yield memory
 
 
