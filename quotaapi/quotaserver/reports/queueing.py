@@ -3,8 +3,9 @@
 A report's memory grows with the number of its namespaces. Reports share one thread, so computing more of them at once
 wouldn't finish them any sooner. The limits therefore apply to everyone, including administrators.
 
-Large and small reports have separate queues, so that a team never waits for the company's bill. In each queue, users
-take turns, and nobody gets all the seats or all the places to wait. The API request's timeout bounds the wait.
+Large and small reports have separate queues, so that a team never waits for the company's bill. Large bills by item
+take the most memory and time, so they have a third queue with a single seat. In each queue, users take turns, and
+nobody gets all the places to wait. The API request's timeout bounds the wait.
 """
 
 from collections.abc import AsyncIterator
@@ -29,7 +30,7 @@ class ReportQueue:
     """Lets `seats` reports run at once, of which the last half only go to users who have none."""
 
     def __init__(self, seats: int) -> None:
-        self._seats = FairQueue(each=Limit(seats // 2), together=Limit(seats), reserved_seats=seats // 2)
+        self._seats = FairQueue(each=Limit(seats - seats // 2), together=Limit(seats), reserved_seats=seats // 2)
         self._places = Pool(_PLACES)
 
     @asynccontextmanager

@@ -10,12 +10,17 @@ import pytest
 from apis.meta.errors import StatusError
 from apis.meta.request_cost import TICKET
 from apis.meta.user import ANONYMOUS, UserInfo
+from quotaapi.apiserver.endpoints.request.list_options import list_query
 from quotaapi.apiserver.pacing import Pacer
 from quotaapi.apiserver.tenants.limits import TenantLimits, Tenants, TenantTicket
 from quotaapi.quotaserver.reports import scope
 from quotaapi.quotaserver.reports.queueing import ReportQueue
+from quotaapi.quotaserver.reports.registry import reports
+from quotaapi.quotaserver.reports.serving import ReportPage, ReportRequest, ReportRest
+from quotaapi.quotaserver.reports.sources import ReportSources
 from tests.helpers.in_process.world import World
 from tests.helpers.objects.departments import RESEARCH
+from tests.helpers.waiting import until
 
 FINANCE = UserInfo("finance")
 PLACES_PER_USER = 25
@@ -154,3 +159,27 @@ async def test_a_user_and_their_service_accounts_leave_a_seat_for_other_teams() 
         filled(queue, FINANCE) as seated,
     ):
         assert seated == [0]
+
+
+async def test_large_bills_by_item_are_computed_one_at_a_time_and_hold_up_no_other_report(world: World) -> None:
+    running: list[str] = []
+    may_finish = asyncio.Event()
+
+    async def read(_sources: ReportSources, request: ReportRequest) -> ReportPage:
+        running.append(request.scope.namespace or request.parameters["groupBy"][0])
+        await may_finish.wait()
+        return ReportPage([])
+
+    bills = reports(world.registry.sources)["bills"]
+    rest = ReportRest(bills.resource, bills.subresource, read, world.registry.sources)
+    asked = [*["groupBy=item"] * 3, "groupBy=item&namespace=vision", "groupBy=quota"]
+    async with asyncio.timeout(60), asyncio.TaskGroup() as tasks:
+        for number, parameters in enumerate(asked):
+            query = replace(list_query(rest.resource, parameters), user=UserInfo(f"user-{number}"))
+            tasks.create_task(rest.list("", query))
+        await until(lambda: asyncio.sleep(0, len(running) >= 3))
+        at_once = sorted(running)
+        may_finish.set()
+
+    assert at_once == ["item", "quota", "vision"]
+    assert len(running) == len(asked)
