@@ -314,3 +314,12 @@ async def test_outside_openstack_a_machine_types_volume_type_is_no_storage_class
     assert (answer.status, labelled.status) == (201, 200)
     (warning,) = answer.warnings
     assert mentions(warning, "unknown field", "spec.aws.constraints.machineTypes[0].volumeType")
+
+
+@pytest.mark.parametrize("stray", [{"volumeSize": "big"}, {"volumeType": ["gp2"]}])
+async def test_outside_openstack_a_machine_types_volume_fields_are_ignored(api: Api, stray: dict) -> None:
+    profile = await api.create(a_profile(machines={"small": MACHINES["small"] | stray}))
+    quota = await api.create(a_quota(metrics={"storage.standard": "100Gi"}))
+    await api.have(a_binding(quotas=["quota"]))
+
+    assert (profile.status, quota.status, (await api.create(a_shoot())).status) == (201, 201, 201)
