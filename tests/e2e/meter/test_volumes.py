@@ -149,8 +149,10 @@ def tenant(cluster: RealCluster, metering: Metering) -> Iterator[Tenant]:
 def test_a_claim_has_the_class_of_its_volume(tenant: Tenant) -> None:
     offer = tenant.offer_volume
     offer("reserved", "dear", claimRef={"namespace": tenant.namespace, "name": "reserved"})
+    # Otherwise, a pending claim without a class, such as one that another test has left behind, could take it first.
+    classless = offer("classless", "", claimRef={"namespace": tenant.namespace, "name": "classless"})
     claims = [
-        tenant.claim("classless", volumeName=offer("classless", "")),
+        tenant.claim("classless", volumeName=classless),
         tenant.claim("annotated", BIND_COMPLETED, storageClassName="free", volumeName=offer("annotated", "dear")),
         tenant.claim("reserved", storageClassName="free"),
         tenant.claim("honest", storageClassName="free", volumeName=offer("honest", "free")),
