@@ -149,7 +149,7 @@ def tenant(cluster: RealCluster, metering: Metering) -> Iterator[Tenant]:
 def test_a_claim_has_the_class_of_its_volume(tenant: Tenant) -> None:
     offer = tenant.offer_volume
     offer("reserved", "dear", claimRef={"namespace": tenant.namespace, "name": "reserved"})
-    # Otherwise, a pending claim without a class, such as one that another test has left behind, could take it first.
+    # This volume is reserved, or a pending claim that another test has left behind could take it first.
     classless = offer("classless", "", claimRef={"namespace": tenant.namespace, "name": "classless"})
     claims = [
         tenant.claim("classless", volumeName=classless),
