@@ -89,6 +89,8 @@ SPEC: Final = Struct(
             "does not reserve quota forever. In a new claim, it must be in the future. "
             "You can change it until the claim expires.",
             format=Format.DATE_TIME,
+            instead_of_null="give a time such as 2030-01-01T12:00:00Z, or omit the field for a claim that "
+            "never expires",
         ),
     },
 )

@@ -54,6 +54,7 @@ def _amounts(verb: str) -> dict[str, SchemaNode]:
         "expirationTime": String(
             doc="The time at which the grant ends. If not set, the grant lasts until it is revoked.",
             format=Format.DATE_TIME,
+            instead_of_null="give a time such as 2030-01-01T12:00:00Z, or omit the field for a grant without an end",
         ),
     }
 
@@ -246,9 +247,6 @@ QUOTA_REQUEST = Resource(
     server_status=frozenset(_STATUS.fields),
     initial_status=_initial_status,
     rules=bounded(_rules),
-    nonempty_spec={
-        "expirationTime": "give a time such as 2030-01-01T12:00:00Z, or omit the field for a grant without an end"
-    },
     warnings=_warnings,
     selectable_fields={
         "spec.quotaRef.namespace": lambda obj: quota_of(obj).namespace,
