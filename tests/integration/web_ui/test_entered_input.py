@@ -217,7 +217,7 @@ def test_a_price_without_a_metric_asks_for_one(prices, more) -> None:
     assert "the last price" not in prices.text()
 
 
-def test_the_prices_of_pods_only_take_the_metrics_of_pods(prices) -> None:
+def test_the_prices_of_pods_offer_the_metrics_of_pods_and_warn_of_others(site, prices) -> None:
     offered = set(prices.choices("Metric 4"))
     assert {"requests.cpu", "requests.memory", GPU, "pods"} <= offered
     assert offered.isdisjoint({"gpu", "cpu", "shoots", "cost", "requests.storage"})
@@ -225,4 +225,5 @@ def test_the_prices_of_pods_only_take_the_metrics_of_pods(prices) -> None:
     prices.fill({"Metric 4": "gpu", "Price per hour 4": "1", "Node labels 4": "product=T4"})
     prices.press("Save")
 
-    assert mentions(prices.error_at("Metric 4"), "doesn't count gpu", GPU)
+    prices.shows(EFFECT, "no effect", "gpu", GPU)
+    assert len(site.api("GET", "meters/pods").json()["spec"]["prices"]) == 3
