@@ -38,8 +38,8 @@ part_servers() { without_cluster tests --ignore=tests/{unit,property}; }
 part_meter() { with_cluster tests/e2e/meter; }
 part_clusters() {
     local airflow jupyterhub
-    airflow=$(pypi_bin apache-airflow==3.3.2 apache-airflow-providers-cncf-kubernetes==12.0.0) || return
-    jupyterhub=$(pypi_bin jupyterhub==6.1.1 jupyterhub-kubespawner==7.1.0 configurable-http-proxy==0.4.0) || return
+    airflow=$(pypi_bin apache-airflow==3.4.1 apache-airflow-providers-cncf-kubernetes==12.1.1) || return
+    jupyterhub=$(pypi_bin jupyterhub==6.3.0 jupyterhub-kubespawner==7.2.1 configurable-http-proxy==0.4.0) || return
     PATH="$PATH:$airflow:$jupyterhub" with_cluster tests/e2e --ignore=tests/e2e/meter
 }
 part_node() { with_cluster --randomly-dont-reorganize tests/node --ignore=tests/node/test_workers.py; }

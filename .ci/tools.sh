@@ -50,9 +50,9 @@ fi
 actionlint=$(conda_bin actionlint actionlint=1.7.12 shellcheck)
 oauth2_proxy=$(conda_bin oauth2-proxy-7.15.1 oauth2-proxy=7.15.1)
 export PATH="$deployment_tools:$nodejs:$PATH:$kube:$focus:$actionlint:$oauth2_proxy"
-export NODE_PATH=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/oidc-provider-9.17.0/node_modules
+export NODE_PATH=${XDG_CACHE_HOME:-$HOME/.cache}/quotaapi/oidc-provider-9.18.0/node_modules
 if [[ ! -d $NODE_PATH/oidc-provider ]]; then
-    npm install --prefix "$(dirname "$NODE_PATH")" --ignore-scripts --loglevel=error oidc-provider@9.17.0 >/dev/null
+    npm install --prefix "$(dirname "$NODE_PATH")" --ignore-scripts --loglevel=error oidc-provider@9.18.0 >/dev/null
 fi
 npm install --global --ignore-scripts --loglevel=error axe-core@4.14.2 >/dev/null
 if ${with_node:-true} && [[ $EUID -eq 0 ]]; then
