@@ -107,12 +107,12 @@ def test_the_pages_and_sections_that_code_and_messages_name_exist() -> None:
 
 
 def test_each_requirement_names_a_module_and_a_test_that_exist() -> None:
-    lines = (ROOT / "docs/gardener/differences.md").read_text().splitlines()
+    lines = (ROOT / "docs/requirements.md").read_text().splitlines()
     rows = [line for line in lines if line.startswith("|") and not line.startswith(("| Requirement", "| ---"))]
 
     assert rows
     for row in rows:
-        found = re.search(r'\(\.\./\.\./(\S+)\) \| \S+\(\.\./\.\./(tests/\S+) "(test_\w+)"\)', row)
+        found = re.search(r'\(\.\./(\S+)\) \| \S+\(\.\./(tests/\S+) "(test_\w+)"\)', row)
         assert found, row
         module, test_file, test = found.groups()
         assert (ROOT / module).is_file()
