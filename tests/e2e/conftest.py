@@ -24,14 +24,16 @@ BINARIES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler")
 
 
 @pytest.fixture(scope="session")
-def kube_bin() -> Path:
+def kube_bin() -> Iterator[Path]:
     folder = os.environ.get("KUBE_BIN", "")
     if not folder:
         pytest.skip(f"KUBE_BIN names no folder with {', '.join(BINARIES)}")
     for name in BINARIES:
         assert Path(folder, name).is_file(), f"KUBE_BIN has no {name}"
     assert shutil.which("kubectl"), "kubectl is not on the PATH"
-    return Path(folder)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("ETCD_UNSAFE_NO_FSYNC", "true")  # The data still survives `kill -9`, and no test cuts the power.
+        yield Path(folder)
 
 
 @pytest.fixture(scope="session")
@@ -85,4 +87,4 @@ def namespace(cluster: RealCluster) -> Iterator[str]:
         a_binding(namespace=name, quotas=["quota"], quota_namespace=name),
     )
     yield name
-    cluster.kubectl("delete", "namespace", name, "--wait=false", check=False)
+    cluster.vacate(name)

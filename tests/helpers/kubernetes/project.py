@@ -98,4 +98,4 @@ def a_project(cluster: RealCluster, folder: Path) -> Iterator[Project]:
     wait_allowed(cluster, sponsor, "update", f"quotas.{GROUP}", "-n", quota_namespace)
     member = user_with_role(cluster, name, "admin", f"ada-{name}")
     yield Project(cluster, name, quota_namespace, sponsor, member, folder)
-    cluster.kubectl("delete", "namespace", name, quota_namespace, "--wait=false", check=False)
+    cluster.vacate(name, quota_namespace)
