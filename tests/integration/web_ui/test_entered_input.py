@@ -222,7 +222,7 @@ def test_the_prices_of_pods_offer_the_metrics_of_pods_and_warn_of_others(site, p
     assert {"requests.cpu", "requests.memory", GPU, "pods"} <= offered
     assert offered.isdisjoint({"gpu", "cpu", "shoots", "cost", "requests.storage"})
 
-    prices.fill({"Metric 4": "gpu", "Price per hour 4": "1", "Node labels 4": "product=T4"})
+    prices.fill({"Metric 4": "gpu", "Price per hour 4": "1"})
     prices.press("Save")
 
     prices.shows(EFFECT, "no effect", "gpu", GPU)
