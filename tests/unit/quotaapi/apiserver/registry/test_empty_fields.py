@@ -240,6 +240,27 @@ def test_the_examples_have_every_field(kind) -> None:
     assert HARMLESS.get(kind, {}).keys() <= {path for _, path in found}
 
 
+def test_advice_below_the_fields_of_spec_needs_a_kind_that_is_searched_in_full() -> None:
+    def advised(node, keys=()) -> Iterator[Keys]:
+        if isinstance(node, Struct):
+            for name, child in node.known_fields().items():
+                if child.instead_of_null:
+                    yield (*keys, name)
+                yield from advised(child, (*keys, name))
+        elif isinstance(node, ListOf | MapOf):
+            yield from advised(node.items if isinstance(node, ListOf) else node.values, keys)
+
+    deep = [
+        (resource.kind, *keys)
+        for resource in RESOURCES
+        if "create" in resource.verbs and not resource.refuses_empty_fields
+        for keys in advised(resource.schema.declaration)
+        if keys[0] == "spec" and len(keys) > 2
+    ]
+
+    assert deep == []
+
+
 @pytest.mark.parametrize("name", EXAMPLES)
 async def test_an_empty_field_is_refused_unless_its_absence_lifts_nothing(name) -> None:
     full = EXAMPLES[name]
