@@ -71,7 +71,7 @@ locked_venv() {
     "$1" -m venv "$2" || return
     if ! "${install[@]}" --only-binary=:all: "${locked[@]}" 2>/dev/null; then
         # For Python 3.15, orjson has no wheel below glibc 2.39. pip keeps the one that it compiles in its cache.
-        rust=$(command -v cargo) || rust=$(conda_bin rust-1.95 rust=1.95)/cargo || return
+        rust=$(command -v cargo) || rust=$(conda_bin rust-1.96 rust=1.96)/cargo || return
         PATH=$PATH:${rust%/*} "${install[@]}" --prefer-binary "${locked[@]}" || return
     fi
     "${install[@]}" --no-index --no-build-isolation --editable .

@@ -2,7 +2,6 @@
 
 import os
 import subprocess
-import sys
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -21,7 +20,7 @@ from tests.helpers.kubernetes.environment import quotaapi, wait_until_served
 from tests.helpers.kubernetes.register_guide import apply_examples
 from tests.helpers.network.egress_proxy import EgressProxy
 from tests.helpers.network.ports import reserved_port
-from tests.helpers.server.process import GROUP_PATH, ROOT
+from tests.helpers.server.process import GROUP_PATH
 from tests.helpers.server.python_process import python
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
@@ -63,14 +62,8 @@ class Site:
     @contextmanager
     def serving(self) -> Iterator[None]:
         _, serve = self.commands("")
-        with (
-            (self.directory / "server.log").open("w") as log,
-            subprocess.Popen([sys.executable, "-m", *serve], cwd=ROOT, stderr=log) as server,
-        ):
-            try:
-                yield
-            finally:
-                server.terminate()
+        with (self.directory / "server.log").open("w") as log, python.running("-m", *serve, stderr=log.fileno()):
+            yield
 
     def log(self) -> str:
         return (self.directory / "server.log").read_text()

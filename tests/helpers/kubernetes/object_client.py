@@ -92,7 +92,7 @@ class ObjectClient:
     def discard(self, *arguments: str) -> None:
         """Acts like `kubectl delete --ignore-not-found --wait=false ARGUMENTS`. A kind without names means `--all`."""
         flags = _FLAGS.parse_intermixed_args(arguments)
-        assert not (flags.selector or flags.field_selector), "use kubectl to delete by selector"
+        assert flags.selector is flags.field_selector is None, "use kubectl to delete by selector"
         for resource, wanted in self._wanted(flags.words):
             path = resource.path(flags.namespace)
             names = [wanted] if wanted else [obj["metadata"]["name"] for obj in self._send("GET", path)["items"]]
@@ -180,5 +180,5 @@ def _contains(stored: object, wanted: object) -> bool:
     if isinstance(stored, dict) and isinstance(wanted, dict):
         return all(name in stored and _contains(stored[name], value) for name, value in wanted.items())
     if isinstance(stored, list) and isinstance(wanted, list):
-        return len(stored) == len(wanted) and all(map(_contains, stored, wanted))
+        return len(stored) == len(wanted) and all(map(_contains, stored, wanted, strict=True))
     return stored == wanted

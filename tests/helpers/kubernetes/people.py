@@ -18,7 +18,7 @@ def person(cluster: RealCluster, name: str, *groups: str) -> Path:
 
 def user_with_role(cluster: RealCluster, namespace: str, role: str, name: str) -> Path:
     """A kubeconfig of a user with a ClusterRole in one namespace."""
-    cluster.kubectl("create", "rolebinding", name, "-n", namespace, f"--clusterrole={role}", f"--user={name}")
+    cluster.apply(_a_role_binding("RoleBinding", name, role, user=name, namespace=namespace))
     who = person(cluster, name)
     wait_allowed(cluster, who, "get", "shoots.garden.sapcloud.io", "-n", namespace)
     return who
@@ -29,18 +29,18 @@ def allow_everywhere(cluster: RealCluster, name: str, verb: str, resource: str) 
     role = f"{name}-{verb}-{resource}"
     plural, _, group = resource.partition(".")
     rule = {"verbs": [verb], "resources": [plural], "apiGroups": [group]}
-    reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}
-    objects = (
-        an_object("ClusterRole", name=role, rules=[rule]),
-        an_object(
-            "ClusterRoleBinding",
-            name=role,
-            roleRef=reference,
-            subjects=[{"apiGroup": RBAC, "kind": "User", "name": name}],
-        ),
+    cluster.apply(
+        an_object("ClusterRole", name=role, rules=[rule]) | {"apiVersion": f"{RBAC}/v1"},
+        _a_role_binding("ClusterRoleBinding", role, role, user=name),
     )
-    cluster.apply(*(obj | {"apiVersion": f"{RBAC}/v1"} for obj in objects))
     wait_allowed(cluster, cluster.admin, verb, resource, f"--as={name}")
+
+
+def _a_role_binding(kind: str, name: str, role: str, *, user: str, namespace: str = "") -> Object:
+    reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}
+    subjects = [{"apiGroup": RBAC, "kind": "User", "name": user}]
+    binding = an_object(kind, name=name, namespace=namespace, roleRef=reference, subjects=subjects)
+    return binding | {"apiVersion": f"{RBAC}/v1"}
 
 
 def wait_allowed(cluster: RealCluster, who: Path, verb: str, resource: str, *more: str) -> None:

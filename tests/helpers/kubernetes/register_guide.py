@@ -2,7 +2,6 @@
 
 import ssl
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -33,12 +32,8 @@ class Site:
     @contextmanager
     def serving(self, *flags: str, log: IO[bytes] | None = None) -> Iterator[None]:
         """Runs the server meanwhile, with these further flags. It doesn't wait until the server is ready."""
-        command = [sys.executable, "-m", "quotaapi", *self._serve, *flags]
-        with subprocess.Popen(command, cwd=ROOT, stderr=log) as server:
-            try:
-                yield
-            finally:
-                server.terminate()
+        with python.running("-m", "quotaapi", *self._serve, *flags, stderr=log.fileno() if log else 2):
+            yield
 
     def read_as_new_user(self) -> subprocess.CompletedProcess[bytes]:
         """Sends a request for which the server has no cached decision."""

@@ -51,6 +51,7 @@ class Workplace:
             cwd=self.folder,
             env={
                 "PATH": os.environ["PATH"],
+                "GOGC": os.environ["GOGC"],  # set by tests/conftest.py
                 "HOME": str(self.folder),
                 "KUBECONFIG": str(self.kubeconfig),
                 "KUBE_CONFIG_PATH": str(self.kubeconfig),  # read by Terraform's provider

@@ -17,8 +17,8 @@ import subprocess
 import sys
 import tempfile
 import threading
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import orjson
@@ -30,6 +30,7 @@ _TIMEOUT_SECONDS = 120.0
 _IMPORTS = {
     "serve": ("quotaapi.cli.serve.command", "quotaapi.kube.api_client", "admission.meter_pricing.program"),
     "meter": ("quotaapi.cli.meter.command",),
+    "doctor": ("quotaapi.cli.doctor.command",),
     "join": ("quotaapi.cli.join.command",),
     "ui": ("quotaapi.cli.ui_server",),
     "quotaapi.cli.kubectl_quota": (
@@ -71,6 +72,9 @@ class ForkedProcess:
         if self.poll() is None:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, signum)
+
+    def terminate(self) -> None:
+        self.send_signal(signal.SIGTERM)
 
     def kill(self) -> None:
         self.send_signal(signal.SIGKILL)
@@ -159,6 +163,16 @@ class Launcher:
             stdout.seek(0)
             stderr.seek(0)
             return subprocess.CompletedProcess(arguments, code, stdout.read().decode(), stderr.read().decode())
+
+    @contextmanager
+    def running(self, *arguments: str, stderr: int = 2) -> Iterator[None]:
+        """Runs `python ARGUMENTS` meanwhile, and then stops it with SIGTERM. `stderr` is a file descriptor."""
+        process = self.start(arguments, 1, stderr)
+        try:
+            yield
+        finally:
+            process.terminate()
+            process.wait(_TIMEOUT_SECONDS)
 
     def close(self) -> None:
         """Stops the fork servers."""
