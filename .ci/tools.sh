@@ -42,10 +42,11 @@ PYTHON=$(conda_bin "python-$(<.python-version)" "python=$(<.python-version)")/py
 export PYTHON
 newer_python=$(conda_bin python-3.15 python=3.15)/python
 nodejs=$(conda_bin nodejs-26 nodejs=26)
-# The validator of FOCUS files needs Python 3.12. Its folder comes last, so that this Python hides no other.
+# The validator of FOCUS files needs Python 3.12 and NumPy 1, which pyarrow 26 refuses.
+# Its folder comes last, so that this Python hides no other.
 focus=$(conda_bin focus-validator-2.2.1 python=3.12 pip)
 if [[ ! -x $focus/focus-validator ]]; then
-    "$focus/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore focus-validator==2.2.1 pyarrow==21.0.0
+    "$focus/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore focus-validator==2.2.1 pyarrow==25.0.1
 fi
 actionlint=$(conda_bin actionlint actionlint=1.7.12 shellcheck)
 oauth2_proxy=$(conda_bin oauth2-proxy-7.15.1 oauth2-proxy=7.15.1)
