@@ -92,7 +92,7 @@ class ObjectClient:
     def discard(self, *arguments: str) -> None:
         """Acts like `kubectl delete --ignore-not-found --wait=false ARGUMENTS`. A kind without names means `--all`."""
         flags = _FLAGS.parse_intermixed_args(arguments)
-        assert flags.selector is flags.field_selector is None, "use kubectl to delete by selector"
+        assert (flags.selector, flags.field_selector) == (None, None), "use kubectl to delete by selector"
         for resource, wanted in self._wanted(flags.words):
             path = resource.path(flags.namespace)
             names = [wanted] if wanted else [obj["metadata"]["name"] for obj in self._send("GET", path)["items"]]
