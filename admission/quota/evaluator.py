@@ -61,6 +61,8 @@ from apis.meta.request_cost import TICKET
 from apis.meta.storage.transaction import Committed, Snapshot
 from apis.meta.storage.transactor import Transactor
 
+_Lookup = ChargePath | QuotaMove | BookingChange
+
 
 def change_of(write: ObjectWrite, kinds: ChargedKinds, views: ViewCache, references: ReferenceIndex) -> ObjectChange:
     resource = write.attributes.resource
@@ -77,8 +79,10 @@ def change_of(write: ObjectWrite, kinds: ChargedKinds, views: ViewCache, referen
     return RequestChange(write) if resource.plural == "quotarequests" else ObjectChange(write)
 
 
-def _lookup_of(change: ObjectChange) -> ChargePath | QuotaMove | None:
-    """Returns the part of a change that depends on the quotas' selectors, or None if nothing does."""
+def _lookup_of(change: ObjectChange) -> _Lookup | None:
+    """Returns the part of a change that depends on what a batch can't search for, or None if nothing does."""
+    if isinstance(change, BookingChange):
+        return change
     if isinstance(change, ChargedChange) and change.uses_ledgers:
         return change.path
     return change.move if isinstance(change, QuotaChange) else None
@@ -181,10 +185,7 @@ class QuotaEvaluator:
         if ends_protection(attributes) and attributes.resource.plural not in self.kinds:
             # A refusal lists the objects that use this one, and the list should include the most recent ones.
             await self._dependencies.references.catch_up()
-        change = change_of(write, self.kinds, self.views, self._dependencies.references)
-        if isinstance(change, BookingChange):
-            await change.look_up(self._dependencies)
-        return change
+        return change_of(write, self.kinds, self.views, self._dependencies.references)
 
     def _record_refusal(
         self, write: ObjectWrite, change: ChargedChange | None, outcome: errors.StatusError | None
@@ -218,11 +219,11 @@ class QuotaEvaluator:
             change, next(self._sequence), loop.time(), loop.create_future(), seen, fencing_token=fencing_token
         )
 
-    async def _look_up_and_decide(self, waiter: Waiter, subject: ChargePath | QuotaMove | None) -> Committed | None:
+    async def _look_up_and_decide(self, waiter: Waiter, subject: _Lookup | None) -> Committed | None:
         """Admits or refuses a request.
 
-        If necessary, it first looks up the quotas that select the request's namespace, or the tree in which a quota
-        moves.
+        If necessary, it first looks up the quotas that select the request's namespace, the tree in which a quota
+        moves, or the month that a Correction is for.
         """
         if subject is None:
             return await self._decide(waiter)
@@ -231,6 +232,8 @@ class QuotaEvaluator:
         while True:
             if isinstance(subject, QuotaMove):
                 subject.selectors = await self._dependencies.namespaces.selectors()
+            elif isinstance(subject, BookingChange):
+                await subject.look_up(self._dependencies)
             else:
                 subject.resolution = await self._dependencies.namespaces.for_write(
                     subject.namespace, creates=subject.creates, again=attempt is not waiter

@@ -84,7 +84,7 @@ class Booking:
     Two fields keep the Correction from a later namespace with the same name. `since` is the first of the corrected days
     that has spending, or else the last one. `namespace_uid` is the namespace's uid, or empty if it is unknown.
 
-    If the corrected days had different owners, `shares` divides `accounts` among them. Otherwise it is empty.
+    If it is for several teams or cloud accounts, `shares` divides `accounts` among them. Otherwise it is empty.
     """
 
     since: date
@@ -140,6 +140,12 @@ class CorrectedMonth:
         by_date = self.sums.get(account, {})
         nothing: Amounts = {}
         return reduce(added, (spent for text, spent in by_date.items() if text.startswith(when)), nothing)
+
+    def matters_for(self, namespace: str, when: str) -> bool:
+        """Reports whether these Corrections can affect one for a `spec.date`. Credits for other single days can't."""
+        dates = self.sums.get(namespace, {})
+        amounts = (amount for by_date in self.sums.values() for spent in by_date.values() for amount in spent.values())
+        return any(text.startswith(when) or when.startswith(text) for text in dates) or max(amounts, default=0) > 0
 
     def including(self, correction: Object, booking: Booking) -> CorrectedMonth:
         """Returns a copy that also has a new Correction."""

@@ -23,6 +23,7 @@ class StoredCorrection:
 
     `accounts` and `budgets` are its recorded effects. A budget is identified by its quota's `namespace/name` and uid.
     `shares` divides `accounts` among their owners, and has one item if those never changed.
+    `has_exact_parts` is false if it comes from an earlier release, whose shares can have several cloud accounts.
     """
 
     name: str
@@ -35,6 +36,7 @@ class StoredCorrection:
     accounts: Entries
     budgets: Mapping[tuple[str, str], PeriodSums]
     shares: Sequence[Entries]
+    has_exact_parts: bool
 
     @property
     def sums_key(self) -> str:
@@ -87,6 +89,7 @@ def read_correction(record: Record) -> StoredCorrection:
         undoes=spec.get("undoes", ""),
         accounts=accounts,
         shares=[_entries(share) for share in booking.get("shares", ())] or [accounts],
+        has_exact_parts="rounding" in obj["status"],
         budgets={
             (quota, entry["uid"]): _period_sums(entry["periods"]) for quota, entry in booking.get("budgets", {}).items()
         },

@@ -29,6 +29,7 @@ from apis.garden.storage_keys import (
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,
     SELECTORS,
+    corrected_key,
     items_key,
     namespace_ledger_key,
     object_key,
@@ -36,6 +37,7 @@ from apis.garden.storage_keys import (
     resource_prefix,
 )
 from apis.garden.v1beta1.register import BY_KIND
+from apis.garden.v1beta1.reports.correction import days_of
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Put, Snapshot
 from apis.meta.values import Object
@@ -189,7 +191,8 @@ class QuotaSimulator:
             if (spec := record.object()["spec"])["namespace"] == namespace
             and spec["date"].startswith(when[: len("YYYY-MM")])
         ]
-        change.use(bound, earlier, millis_of(self.now))
+        sums = self.records.get(corrected_key(days_of(when)[0], namespace))
+        change.use(bound, [*earlier, sums] if sums else [], millis_of(self.now))
 
     def put(self, obj: Object, *, dry_run: bool = False) -> None:
         """Creates or replaces an object. Raises StatusError if it is refused."""

@@ -12,7 +12,7 @@ from apis.meta.values import Object
 from quotaapi.__main__ import main
 from tests.helpers.clients.api import Answer, Api
 from tests.helpers.etcd.inspection import assert_exact
-from tests.helpers.objects.builders import a_claim, a_correction, a_quota, an_object
+from tests.helpers.objects.builders import a_binding, a_claim, a_correction, a_quota, an_object
 from tests.helpers.server.process import ServerProcess
 from tests.helpers.server.set_clock import SetClock
 
@@ -68,6 +68,37 @@ async def test_concurrent_credits_cannot_take_a_day_below_zero(apis: tuple[Api, 
     assert sorted(answer.status for answer in answers) == [201] * 3 + [422] * 5
     bills = await apis[1].request("GET", "bills", params={"from": day})
     assert bills.body["items"][0]["total"]["spent"]["cost"] == "10"
+
+
+@pytest.mark.parametrize("round_", range(3))
+async def test_two_full_refunds_at_once_credit_an_account_once(
+    apis: tuple[Api, Api], clock: SetClock, round_: int
+) -> None:
+    project = f"project-{round_}"
+    quotas = {name: [f"{name}-{round_}", f"share-{round_}"] for name in ("aws", "gcp")}
+    clock.set(start := clock.now + timedelta(days=1))
+    await apis[0].have(a_quota(name=f"share-{round_}", scope="project"))
+    for name, (total, _) in quotas.items():
+        binding = a_binding(name=name, namespace=project, quotas=quotas[name], secret=name)
+        await apis[0].have(a_quota(name=total), binding, a_claim(name, {"cost": "10"}, namespace=project, binding=name))
+    clock.set(start + timedelta(hours=1))
+    for name in quotas:
+        await apis[0].delete("QuotaClaim", project, name)
+    clock.set(start + timedelta(days=1))
+    refunds = [
+        a_correction(f"{project}-{when}", project, when, {"cost": "-10"}) for when in (f"{start:%F}", f"{start:%Y-%m}")
+    ]
+    for refund in refunds:
+        refund["spec"]["quotas"] = a_binding(quotas=quotas["aws"])["quotas"]
+
+    answers = await asyncio.gather(*(api.create(refund) for api, refund in zip(apis, refunds, strict=True)))
+
+    assert sorted(answer.status for answer in answers) == [201, 422]
+    assert any("at most 0" in answer.body.get("message", "") for answer in answers)
+    params = {"from": f"{start:%F}", "namespace": project, "groupBy": "label:team", "metrics": "cost"}
+    for quota, left in ((quotas["aws"][0], 0), (quotas["gcp"][0], 10), (quotas["aws"][1], 10)):
+        bills = await apis[1].request("GET", "bills", params=params | {"quota": f"garden-trial/{quota}"})
+        assert int(bills.body["items"][0]["total"]["spent"].get("cost", 0)) == left
 
 
 async def test_only_one_of_several_concurrent_undos_succeeds(apis: tuple[Api, Api], day: str) -> None:

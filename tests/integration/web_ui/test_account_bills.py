@@ -124,7 +124,7 @@ def test_the_file_by_quota_books_each_accounts_cost_to_it(site, capsys) -> None:
     costs = Counter()
     for row in csv.DictReader(capsys.readouterr().out.splitlines()):
         costs[row["quota"]] += Decimal(row["exclusive cost EUR"])
-    assert +costs == {"garden-trial/aws": 216, "elsewhere/gcp": 73}
+    assert +costs == {"garden-trial/aws": 216, "elsewhere/gcp": 73 - 5}
 
 
 def test_a_credit_asks_for_its_account_in_the_web_ui_and_the_plugin(site, capsys) -> None:

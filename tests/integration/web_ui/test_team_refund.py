@@ -159,7 +159,7 @@ def test_a_slip_is_explained_in_the_forms_own_words(site, fields: dict[str, str]
     assert "value" not in error
 
 
-def test_one_refund_is_confirmed_with_the_amount_that_is_stored(site) -> None:
+def test_one_refund_is_confirmed_with_the_stored_amount_in_cents(site) -> None:
     day = "2026-12-09"
     site.have(a_correction("fraction", TEAM[0], day, {"cost": "0.002"}))
     page = reviewed(site, TEAM[0], day)
@@ -168,4 +168,4 @@ def test_one_refund_is_confirmed_with_the_amount_that_is_stored(site) -> None:
     page.press(CONFIRM)
 
     refund = max(amount for _, amount in credited(site, day))
-    assert f"Credit -{refund:,} EUR" in tiles
+    assert f"Credit -{refund:,.2f} EUR" in tiles

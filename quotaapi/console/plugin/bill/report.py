@@ -274,7 +274,7 @@ def _rounded(bill: Bill, metric: str) -> list[int]:
     amounts = [row.shown(metric) for row in bill.rows]
     if bill.group_by == BY_QUOTA:
         return [unit.rounded(nanos) for nanos in amounts]
-    rounded = rounded_parts(amounts, unit.nanos // 100, preferred=bill.corrections_as_entered(metric))
+    rounded = rounded_parts(amounts, unit.nanos // 100, preferred=bill.rounded_corrections(metric))
     return [*rounded, unit.rounded(bill.total.shown(metric))]
 
 

@@ -135,9 +135,9 @@ def _amount_column(bill: Bill, metric: str, among: Sequence[str]) -> TableColumn
     is_count = not (unit.is_money or unit.is_size or metric_title(metric) == metric)
     title = metric_title(metric, among, "hours" if is_count else "")
     total = None if bill.group_by == BY_QUOTA else bill.total.shown(metric)
-    entered = bill.corrections_as_entered(metric)
+    corrections = bill.rounded_corrections(metric)
     column = summed_column(
-        metric, title, unit, bill.rows, lambda row: row.shown(metric), total, over_time=True, preferred=entered
+        metric, title, unit, bill.rows, lambda row: row.shown(metric), total, over_time=True, preferred=corrections
     )
     return replace(
         column, unit="" if is_count else column.unit, style="machine" if is_beside_pods(metric, among) else ""

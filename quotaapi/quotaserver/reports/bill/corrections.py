@@ -6,7 +6,7 @@ from dataclasses import field
 from datetime import date
 
 from admission.quota.history.bookings import Booking, BudgetEntry, Entries
-from apis.garden.v1beta1.reports.correction import BOOKING_INDEX, CORRECTION, NAMESPACE_INDEX, days_of
+from apis.garden.v1beta1.reports.correction import BOOKING_INDEX, CORRECTION, NAMESPACE_INDEX, days_of, is_rounded_up
 from apis.meta.storage.record import Record
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object, valueclass
@@ -88,4 +88,5 @@ def _details(correction: Object) -> Object:
         "name": correction["metadata"]["name"],
         **{name: spec[name] for name in ("namespace", "date", "reason", "undoes") if name in spec},
         **{name: text_at(correction, "status", name) for name in ("bookingDate", "createdBy")},
+        **({"roundedUp": True} if is_rounded_up(correction) else {}),
     }

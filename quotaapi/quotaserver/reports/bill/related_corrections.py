@@ -11,7 +11,7 @@ from apis.meta.types.units import to_nano_hours
 from apis.meta.values import Object
 from quotaapi.quotaserver.reports.bill.corrections import booked_corrections
 from quotaapi.quotaserver.reports.bill.query import BillQuery
-from quotaapi.quotaserver.reports.bill.rows import round_as_entered, texts
+from quotaapi.quotaserver.reports.bill.rows import round_alone, texts
 from quotaapi.quotaserver.reports.bill.sums import BillSums
 from quotaapi.quotaserver.reports.sources import ReportSources
 
@@ -29,7 +29,7 @@ async def later_corrections(sources: ReportSources, query: BillQuery) -> list[Ob
             if first <= query.last and query.first <= last:
                 sums.add_corrections(when, [correction])
     lines = [line for line in sums.lines() if line.number]
-    round_as_entered(lines)
+    round_alone(lines)
     return [line.fields() for line in lines]
 
 

@@ -20,7 +20,7 @@ from apis.garden.storage_keys import (
     retired_spending_key,
 )
 from apis.meta.encoding.codec import encode
-from apis.meta.storage.record import Record
+from apis.meta.storage.record import Header, Record
 from apis.meta.values import Object
 from quotaapi.cli.verify.verifier import Verifier
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
@@ -214,6 +214,61 @@ def test_a_divided_and_rounded_refund_and_a_charge_for_a_gap_are_accepted() -> N
         simulator.put(an_object("Correction", name=name, spec=spec | {"reason": "x"}))
         assert violations_between(before, dict(simulator.records)) == set(), name
     assert "shares" in (simulator.records[CORRECTION].header.booking or {})
+
+
+SHARE = object_key("quotausages", NAMESPACE, "garden-trial.share")
+SHARE_DAYS = month_key(FIRST_DAY, f"{NAMESPACE}/garden-trial.share")
+
+
+@cache
+def two_accounts() -> list[Records]:
+    """A share runs a CPU under each of two totals. Returns the records at the start, and after each of four steps."""
+    simulator = QuotaSimulator()
+    simulator.now = datetime(2026, 1, 30, 12, tzinfo=UTC)
+    simulator.namespaces.put(NAMESPACE, {})
+    simulator.put(a_stored_quota("share", "project"))
+    for name in ("aws", "gcp"):
+        simulator.put(a_stored_quota(name))
+        simulator.put(a_binding(name=name, quotas=[name, "share"], secret=name))
+        simulator.put(a_claim(name, {"cpu": "1"}, binding=name))
+    found = [dict(simulator.records)]
+    simulator.now += timedelta(hours=14)
+    simulator.put(a_claim("aws", {"cpu": "2"}, binding="aws"))
+    found.append(dict(simulator.records))
+    simulator.record_days()
+    found.append(dict(simulator.records))
+    for name, account in (("first", "aws"), ("second", "gcp")):
+        refund = a_correction(name, FIRST_DAY, "-12")
+        refund["spec"]["quotas"] = a_binding(quotas=[account, "share"])["quotas"]
+        simulator.put(refund)
+        found.append(dict(simulator.records))
+    return found
+
+
+def to_gcp(before: Records, after: Records) -> None:
+    """Books the first refund on the account of the second."""
+    booking = after[object_key("corrections", "", "second")].header.booking
+    before[CORRECTION] = after[CORRECTION] = replace(after[CORRECTION], header=Header(booking=booking))
+
+
+@pytest.mark.parametrize(
+    ("step", "damage", "what"),
+    [
+        *((step, removed(), "") for step in range(1, 5)),
+        (1, header(SHARE, "books", "partners", "garden-trial/aws", "cpu", value="1"), "aws today"),
+        (1, header(SHARE, "books", "ended", 0, "owners", "partners", value={"": {}}), "no partner on 2026-01-30"),
+        (2, body(SHARE_DAYS, "runs", 0, "partners", "garden-trial/gcp", "cpu", value="1"), "gcp on 2026-01-30"),
+        (2, body(SHARE_DAYS, "runs", 0, "partners", value={}), ""),
+        (4, to_gcp, "cpu under garden-trial/gcp and garden-trial/share"),
+    ],
+)
+def test_partners_and_parts_are_checked_unless_they_are_left_out(step: int, damage: Damage, what: str) -> None:
+    before, after = (dict(records) for records in two_accounts()[step - 1 : step + 1])
+    damage(before, after)
+
+    found = violations_between(before, after)
+
+    assert any(what in violation for violation in found) if what else found == set()
 
 
 RUNNING_SUMS = [

@@ -192,7 +192,7 @@ async def test_a_charge_that_has_been_credited_cannot_be_undone_as_well(world: W
     await create(world, "charge", terms("50"))
     await create(world, "credit", terms("-60"))
 
-    assert await refused_at(world, {"undoes": "charge"}) == ["spec.metrics[cost]"]
+    assert await refused_at(world, {"undoes": "charge"}) == ["spec.undoes"]
 
 
 @pytest.mark.parametrize("scope", ["secret", "project"])
@@ -451,9 +451,9 @@ def rounded_sum(rows: list[Object]) -> Decimal:
     return sum((Decimal(row.get("roundedCost", 0)) for row in rows), Decimal(0))
 
 
-@pytest.mark.parametrize("spent", ["153.9755", "153.9745"])
+@pytest.mark.parametrize(("spent", "shown"), [("153.9755", "-153.98"), ("153.9745", "-153.97")])
 @pytest.mark.parametrize("days_later", [0, 4], ids=["in the same month", "in the next month"])
-async def test_a_full_refund_is_shown_as_it_was_entered(world: World, spent: str, days_later: int) -> None:
+async def test_a_full_refund_is_shown_as_it_was_billed(world: World, spent: str, shown: str, days_later: int) -> None:
     await spend(world, "shop", spent, "a")
     world.wait(days=days_later)
     await spend(world, "web", "10.006", "a")
@@ -465,14 +465,14 @@ async def test_a_full_refund_is_shown_as_it_was_entered(world: World, spent: str
     month = FEBRUARY if days_later else JANUARY
     for query in ("groupBy=label:team", "groupBy=namespace", "groupBy=item", "interval=day"):
         bill = await world.bill(f"{month}&{query}")
-        assert rounded_corrections(bill["rows"]) == ["-153.98"], query
+        assert rounded_corrections(bill["rows"]) == [shown], query
         assert rounded_sum(bill["rows"]) == Decimal(bill["total"]["roundedCost"])
-        assert parse_bill(bill).earlier_corrections == (-153_980_000_000 if days_later else 0)
+        assert parse_bill(bill).earlier_corrections == (Decimal(shown) * 10**9 if days_later else 0)
     by_quota = await world.bill(f"{month}&groupBy=quota")
-    assert rounded_corrections(by_quota["rows"]) == ["-153.98"]
-    assert any("-153.98" in line for line in exported(parse_bill(by_quota)))
+    assert rounded_corrections(by_quota["rows"]) == [shown]
+    assert any(shown in line for line in exported(parse_bill(by_quota)))
     if days_later:
-        assert rounded_corrections((await world.bill(JANUARY))["laterCorrections"]) == ["-153.98"]
+        assert rounded_corrections((await world.bill(JANUARY))["laterCorrections"]) == [shown]
     else:
         assert rounded_sum([row for row in (await world.bill())["rows"] if row["name"] == "shop"]) == 0
 
@@ -522,7 +522,7 @@ async def test_a_refund_and_its_undo_show_the_same_amount(
         for shown in amounts_by_correction(bill, metric):
             undos = {row: amount for (row, name), amount in shown.items() if name == "undo"}
             assert {row: -shown[row, "shop"] for row in undos} == undos, query
-            assert max(undos.values()) == Decimal("55401.59"), query
+            assert max(undos.values()) == Decimal("55401.58"), query
         if metric == "cost" and query != "groupBy=quota":
             assert rounded_sum(bill["rows"]) == Decimal(bill["total"]["roundedCost"]), query
     by_day = f"from=2026-01-01&metrics={metric}&interval=day"
