@@ -164,11 +164,11 @@ async def test_a_pair_is_not_refunded_for_both_its_day_and_its_month(world: Worl
 
 async def test_a_share_keeps_the_hours_before_its_total_beside_another_account(world: World) -> None:
     await rebind(world, "aws", "new-share")
+    await rebind(world, "gcp", "gcp")
     await start(world, aws="1", gcp="2")
     world.wait(hours=4)
     await rebind(world, "aws", "aws", "new-share")
     world.wait(hours=6)
-    await rebind(world, "gcp", "gcp")
 
     assert await exclusive(world) == {"new-share": "4", "aws": "6", "gcp": "20"}
 
