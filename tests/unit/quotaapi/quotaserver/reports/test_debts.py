@@ -168,6 +168,7 @@ async def test_a_share_keeps_the_hours_before_its_total_beside_another_account(w
     await start(world, aws="1", gcp="2")
     world.wait(hours=4)
     await rebind(world, "aws", "aws", "new-share")
+    await recount_and_repair(world.leader())
     world.wait(hours=6)
 
     assert await exclusive(world) == {"new-share": "4", "aws": "6", "gcp": "20"}
