@@ -18,12 +18,15 @@ from apis.meta.types.units import NanoHours, Sums
 from quotaapi.cli.verify.books_checks import books_in
 from quotaapi.cli.verify.checks import Findings
 from quotaapi.cli.verify.step import CORRECTIONS, USAGES, Step, account_of
-from quotaapi.cli.verify.stored_books import Day, OwningQuota, recorded_days
+from quotaapi.cli.verify.stored_books import Day, recorded_days
 from quotaapi.cli.verify.stored_corrections import Entries, StoredCorrection, bounds_of, read_correction
 from quotaapi.cli.verify.stored_spending import end_of
 
-_Part = tuple[str, frozenset[OwningQuota]]
-"""The namespace's owners as text, and the quotas of a binding."""
+_Part = tuple[str, frozenset[str]]
+"""The namespace's owners as text, and the names of a binding's quotas.
+
+It has no uids for those, because a quota that is created again takes over today's spending, but not its credits.
+"""
 
 _Parts = Mapping[_Part, Sums[NanoHours]]
 
@@ -57,7 +60,7 @@ def check_parts(step: Step, correction: StoredCorrection, findings: Findings) ->
             net = sum(int(parts[part][metric]) for when, parts in dated if when.startswith(within) and part in parts)
             # Each ledger has its own time, so two of them can differ slightly about the same objects.
             if -net >= PlainUnit.of(metric).nanos // 100:
-                place = " and ".join(sorted(quota.name for quota in part[1])) or "no binding"
+                place = " and ".join(sorted(part[1])) or "no binding"
                 what = f"{metric} under {place}, for {part[0]}"
                 findings.add(CORRECTIONS + correction.name, what, f"at least 0 for {within}", net)
 
@@ -102,13 +105,13 @@ def _has_partners(day: Entries) -> bool:
 
 def _parts_of_day(namespace: str, day: Entries) -> _Parts:
     team = str(day[namespace].owners)
-    bound = {quota: own for account, own in day.items() if account != namespace for quota in own.owners.quotas}
+    bound = {quota.name: own for account, own in day.items() if account != namespace for quota in own.owners.quotas}
     parts: dict[_Part, Sums[NanoHours]] = {}
     for quota, own in bound.items():
         alone = parts[team, frozenset((quota,))] = Sums(own.spent)
         for partner, other in bound.items():
-            if partner.name in own.partners and quota.name in other.partners:
-                first, second = own.partners[partner.name], other.partners[quota.name]
+            if partner in own.partners and quota in other.partners:
+                first, second = own.partners[partner], other.partners[quota]
                 parts[team, frozenset((quota, partner))] = both = first - (first - second)
                 alone.subtract(both)
     return _with_rest(parts, team, day[namespace].spent)
@@ -118,7 +121,7 @@ def _parts_of_share(namespace: str, share: Entries) -> _Parts:
     """A share of a Correction has at most one total and one share, and they have the same amounts."""
     team = str(share[namespace].owners)
     bound: Sequence[Day[NanoHours]] = [entry for account, entry in share.items() if account != namespace]
-    quotas = frozenset(quota for entry in bound for quota in entry.owners.quotas)
+    quotas = frozenset(quota.name for entry in bound for quota in entry.owners.quotas)
     return _with_rest({(team, quotas): bound[0].spent} if bound else {}, team, share[namespace].spent)
 
 

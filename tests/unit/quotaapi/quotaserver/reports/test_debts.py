@@ -20,6 +20,8 @@ from apis.meta.errors import StatusError
 from apis.meta.storage.record import NO_HEADER
 from apis.meta.values import Object
 from quotaapi.apiserver.registry.request_options import WriteOptions
+from quotaapi.cli.verify.revisions import RevisionRange, verify
+from quotaapi.cli.verify.verifier import Verifier
 from quotaapi.controllers.quotas.resync import recount_and_repair
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.world import World, a_world, costs
@@ -68,6 +70,15 @@ async def rebind(world: World, binding: str, *quotas: str) -> None:
     await bindings.patch(USER, "a", binding, lambda stored: stored | changed, WriteOptions())
 
 
+async def create_share_again(world: World, **bindings: tuple[str, ...]) -> None:
+    for binding in ("aws", "gcp", "lab"):
+        await rebind(world, binding)
+    await world.delete("quotas", "garden-trial", "share")
+    await world.have(budgeted("share"))
+    for binding, quotas in bindings.items():
+        await rebind(world, binding, *quotas)
+
+
 async def send(world: World, name: str, spec: Object, *, dry_run: bool = False) -> Object:
     body = Decoded(an_object("Correction", name=name, spec=spec | {"reason": "A test."}))
     written = await world.registry.served["corrections"].create(USER, "", body, WriteOptions(dry_run=dry_run))
@@ -102,6 +113,13 @@ async def exclusive(world: World) -> dict[str, str]:
     rows = (await world.bill("groupBy=quota"))["rows"]
     found = {row["name"].partition("/")[2]: row["exclusive"].get("cost", "0") for row in rows}
     return {name: cost for name, cost in found.items() if cost != "0"}
+
+
+async def violations(world: World) -> list[object]:
+    found: list[object] = []
+    backend = world.registry.backend
+    await verify(backend, RevisionRange(1, backend.revision), Verifier(), found.append)
+    return found
 
 
 async def test_a_days_refund_skips_the_account_that_has_been_refunded(world: World) -> None:
@@ -210,17 +228,72 @@ async def test_a_named_account_that_has_nothing_left_gains_no_budget(world: Worl
 
 async def test_a_quota_that_is_created_again_only_gets_the_credit_for_its_own_days(world: World) -> None:
     await spend(world, aws="10")
-    for binding in ("aws", "gcp", "lab"):
-        await rebind(world, binding)
-    await world.delete("quotas", "garden-trial", "share")
-    await world.have(budgeted("share"))
-    await rebind(world, "aws", *AWS)
+    await create_share_again(world, aws=AWS)
     await spend(world, aws="30")
 
     assert await correct(world, DAY, "-2", AWS) == {"aws": "-2"}
     assert await correct(world, MONTH, "-38", AWS) == {"aws": "-38", "share": "-30"}
 
     assert await owed(world) == await owed(world, "namespace", quota="garden-trial/share") == {}
+
+
+async def test_a_refund_for_today_is_not_repeated_after_its_share_is_created_again(world: World) -> None:
+    await world.have(budgeted("zeta-share"))
+    await start(world, aws="10", gcp="20")
+    world.wait(hours=1)
+    await correct(world, DAY, "-10", AWS)
+    await rebind(world, "aws", "aws", "zeta-share")
+    world.wait(hours=1)
+    before = await remaining(world, DAY)
+
+    await create_share_again(world, aws=AWS)
+
+    assert await remaining(world, DAY) == before
+
+
+async def test_a_credit_for_today_passes_verify_after_its_share_is_created_again(world: World) -> None:
+    await start(world, aws="10")
+    world.wait(hours=1)
+    await world.delete("quotaclaims", "a", "aws")
+    await create_share_again(world, aws=AWS)
+
+    await correct(world, DAY, "-10", AWS)
+
+    assert await owed(world) == {}
+    assert await violations(world) == []
+
+
+async def test_a_charged_total_can_be_charged_again_after_a_selector_has_taken_its_name(world: World) -> None:
+    await start(world, aws="10")
+    world.wait(hours=1)
+    await correct(world, MONTH, "5", AWS)
+    await rebind(world, "aws", "share")
+    await world.delete("quotas", "garden-trial", "aws")
+    await world.have(a_quota(name="aws", scope="shared", selects={"team": "one"}))
+    await world.follow("a")
+
+    assert await correct(world, MONTH, "3", AWS) == {"share": "3"}
+    assert await violations(world) == []
+
+
+@pytest.mark.parametrize("when", [DAY, MONTH])
+@pytest.mark.parametrize("names_quotas", [False, True])
+async def test_a_refund_reaches_the_budget_of_a_team_that_was_only_charged(
+    world: World, when: str, names_quotas: bool
+) -> None:
+    for team in ("one", "two"):
+        quota = a_quota(name=team, scope="shared", selects={"team": team})
+        quota["spec"]["budget"] = budgeted(team)["spec"]["budget"]
+        await world.have(quota)
+    assert await correct(world, when, "5") == {"one": "5"}
+    await world.relabel("a", team="two")
+    await spend(world, own="10")
+    survey = await send(world, "survey", {"namespace": "a", "date": when, "metrics": {"cost": "1"}}, dry_run=True)
+    (choice,) = survey["status"]["quotaChoices"]
+    quotas = tuple(quota["name"] for quota in choice["quotas"]) if names_quotas else None
+
+    assert await correct(world, when, "-15", quotas) == {"one": "-5", "two": "-10"}
+    assert await violations(world) == []
 
 
 async def test_a_refund_of_all_choices_leaves_nothing_that_rounding_has_added(world: World) -> None:
