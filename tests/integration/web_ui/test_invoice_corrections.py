@@ -197,6 +197,61 @@ def test_the_file_gives_each_cost_center_its_own_days(site, capsys) -> None:
     assert of_maps == [("old", "190.08"), ("new", "345.60")]
 
 
+def test_the_plugin_gives_a_divided_credit_its_whole_amount(site, capsys) -> None:
+    site.have(a_correction("divided", "maps", "2090-12", {"cost": "-10"}))
+
+    assert site.plugin(FINANCE, "report", "-n", "maps", "--month=2090-12", now=NOW) == 0
+
+    (listed,) = (line for line in capsys.readouterr().err.splitlines() if "correction divided " in line)
+    assert mentions(listed, "-10.00")
+
+
+@pytest.mark.parametrize("invoice", ["by=namespace", "namespace=maps", "namespace=maps&by=item"])
+def test_the_rows_of_a_divided_credit_do_not_look_like_two_credits(site, invoice: str) -> None:
+    for date, reason in (("2090-12", "Divided"), ("2090-12-02", "Whole")):
+        form = form_from(site, f"namespace=maps&{DECEMBER}")
+        review(form, Amount="10", Reason=f"{reason} {invoice}.", **{"Day or month": date}).press(CONFIRM)
+
+    rows = Reader(site.url, FINANCE, f"/bill?{invoice}").texts("tr")
+
+    assert {"2 parts" in row for row in rows if f"Divided {invoice}." in row} == {True}
+    assert {"parts" in row for row in rows if f"Whole {invoice}." in row} == {False}
+
+
+@pytest.mark.parametrize("invoice", [PAID, "label=team=shop"])
+def test_a_namespace_that_is_not_on_the_invoice_leads_to_another_bill(site, invoice: str) -> None:
+    page = form_from(site, f"{invoice}&from=2090-12-28&to=2090-12-28")
+
+    review(page, Amount="1", **{"Namespace or quota": "maps"})
+
+    assert mentions(page.error_at("Namespace or quota"), "maps", "Correct another bill")
+    assert "single days" not in page.text()
+
+
+@pytest.mark.parametrize("fields", [{"Amount": "1"}, {"Type": "refund"}])
+def test_no_quotas_on_an_account_does_not_blame_earlier_corrections(site, fields: dict[str, str]) -> None:
+    page = review(form_from(site, f"{PAID}&{DECEMBER}"), Quotas="none", **fields)
+
+    assert mentions(page.error_at("Quotas"), "outside its cloud accounts", "empty")
+
+
+def test_an_undo_does_not_look_like_a_charge_among_the_days(site) -> None:
+    site.have(a_correction("regretted", "web", "2090-12-02", {"cost": "-1"}))
+    site.have(an_object("Correction", name="regret", spec={"undoes": "regretted", "reason": "On reflection"}))
+
+    rows = Reader(site.url, FINANCE, "/bill?namespace=web").texts("tr")
+
+    assert ["(undo)" in row for row in rows if "On reflection" in row] == [True]
+
+
+def test_cancel_leads_back_to_the_children_of_a_quota(site) -> None:
+    invoice = f"{DECEMBER}&by=quota&under=garden-trial/shop"
+
+    address = form_from(site, invoice).control("Cancel").attrib["href"]
+
+    assert dict(parse_qsl(urlsplit(address).query)) == dict(parse_qsl(invoice))
+
+
 def test_repeating_a_credit_that_was_undone_says_so(site, capsys) -> None:
     command = ("correct", "-n", "maps", "--date=2090-12-02", "--metric=cost=-1", "--reason=An outage", "--yes")
     assert site.plugin(FINANCE, *command, "--name=repeated", now=NOW) == 0

@@ -1,6 +1,7 @@
 """Reads and prints the bill, for `kubectl quota report`. All sums come from the server."""
 
 import sys
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final
@@ -10,10 +11,11 @@ from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.metric_nouns import main_metrics_in, metric_noun
 from apis.garden.v1beta1.reports.groupings import BY_ITEM, BY_QUOTA
 from apis.meta.abridging import some_of
+from apis.meta.types.units import NanoHours, Sums
 from quotaapi.console.client.calls import ConsoleError, if_allowed
 from quotaapi.console.exports import focus
 from quotaapi.console.exports.csv_export import csv_text
-from quotaapi.console.model.bill_values import Bill, BillRow
+from quotaapi.console.model.bill_values import Bill, BillRow, Correction
 from quotaapi.console.model.line_items import quantity_decimals
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.plugin.output.view import Row, View, note
@@ -187,17 +189,20 @@ def _heading_lines(bill: Bill, period: DayRange) -> list[str]:
 
 
 def _later_corrections(bill: Bill) -> Iterator[str]:
+    # A Correction that is divided among several teams has a row for each.
+    sums = defaultdict[Correction, Sums[NanoHours]](Sums)
     for row in bill.later_corrections:
-        if correction := row.correction:
-            units = {metric: bill.unit(metric) for metric in row.spent}
-            amounts = ", ".join(
-                f"{metric_heading(metric, unit)} {_change_text(row.shown(metric), unit)}"
-                for metric, unit in units.items()
-            )
-            yield (
-                f"Not included: the correction {correction.name} for {correction.namespace} ({amounts}), "
-                f"which is on the bill for {correction.booking_date}."
-            )
+        if row.correction:
+            sums[row.correction].update({metric: row.shown(metric) for metric in row.spent})
+    for correction, changes in sums.items():
+        amounts = ", ".join(
+            f"{metric_heading(metric, bill.unit(metric))} {_change_text(nanos, bill.unit(metric))}"
+            for metric, nanos in changes.items()
+        )
+        yield (
+            f"Not included: the correction {correction.name} for {correction.namespace} ({amounts}), "
+            f"which is on the bill for {correction.booking_date}."
+        )
 
 
 def _table(bill: Bill, *, wide: bool) -> list[Row]:
@@ -283,7 +288,7 @@ def _correction_text(row: BillRow) -> str:
         return ""
     where = "" if correction.namespace == row.name else f" in {correction.namespace}"
     author = f"{correction.created_by}{correction.undone_note}"
-    return f"{correction.title} for {correction.period.name}{where}, by {author}: {correction.reason}"
+    return f"{correction.title} for {correction.period.name}{where}{row.parts_note}, by {author}: {correction.reason}"
 
 
 def metric_heading(metric: str, unit: PlainUnit, among: Sequence[str] = ()) -> str:

@@ -94,7 +94,7 @@ def day_columns(bill: Bill, metrics: Sequence[str], address: str) -> Columns:
         order = Decimal(day.toordinal())
         if row.correction:
             note = _correction_note(bill, row, row.correction)
-            return Cell(f"{text} (correction)", order, note=note)
+            return Cell(f"{text} ({row.correction.title.lower()})", order, note=note)
         link = workloads_link(address, DayRange(day, day)) if COST in row.spent else ""
         return Cell(f"{text}, so far" if day == bill.today else text, order, link)
 
@@ -117,7 +117,7 @@ def _correction_note(bill: Bill, row: BillRow, correction: Correction) -> str:
     when = f"{first:%B %Y}" if correction.period.kind else day_text(first, bill.today)
     is_obvious = correction.namespace in (row.name, bill.namespace)
     place = "" if is_obvious else f" in {correction.namespace}"
-    return f"For {when}{place}, by {correction.created_by}{correction.undone_note}: {correction.reason}"
+    return f"For {when}{place}{row.parts_note}, by {correction.created_by}{correction.undone_note}: {correction.reason}"
 
 
 def _amount_columns(bill: Bill, metrics: Sequence[str]) -> Columns:
