@@ -45,10 +45,12 @@ from admission.quota.ledgers.balances import Balances
 from admission.quota.ledgers.spending_ledgers import idle_spending_keys
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.binding_change import BindingChange
+from admission.quota.write_rules.booking_change import BookingChange
 from admission.quota.write_rules.change import Change, ObjectChange, check_size
 from admission.quota.write_rules.charge_path import ChargePath, UnresolvedError
 from admission.quota.write_rules.charged_change import ChargedChange
-from admission.quota.write_rules.correction_change import BookingChange, CorrectionChange, CorrectionUndo
+from admission.quota.write_rules.correction_change import CorrectionChange
+from admission.quota.write_rules.correction_undo import CorrectionUndo
 from admission.quota.write_rules.object_counts import COUNT_LIMITS, CountedCreate
 from admission.quota.write_rules.protection import ends_protection
 from admission.quota.write_rules.quota_change import QuotaChange

@@ -93,6 +93,11 @@ class Booking:
     budgets: Mapping[str, BudgetEntry]
     shares: tuple[Entries, ...] = ()
 
+    @property
+    def all_shares(self) -> tuple[Entries, ...]:
+        """The `shares`, or else all of `accounts` as a single one."""
+        return self.shares or (self.accounts,)
+
     def reversed(self) -> Booking:
         """Returns a booking with the opposite amounts."""
         shares = tuple(map(_reversed, self.shares))

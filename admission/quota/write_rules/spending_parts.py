@@ -10,7 +10,7 @@ goes with the likeliest total, as far as the amounts of both allow. The same goe
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import reduce
+from functools import partial, reduce
 from itertools import product
 from typing import Final
 
@@ -77,14 +77,15 @@ def parts_of(
         bound = {account: recorded[account].owners for account in accounts}
         return part_for(recorded[namespace].owners, bound, totals), amounts
 
-    def doubt(accounts: tuple[str, str]) -> tuple[bool, ...]:
-        total, share = (recorded[account] for account in accounts)
-        return not share.owners.partners, pair_of(accounts) not in likely, total.spent != share.spent
-
-    for total, share in sorted(product(totals, shares), key=doubt):
-        both = {metric: min(amount, rest[total].get(metric, ZERO), key=abs) for metric, amount in rest[share].items()}
-        if together := _together(both, recorded[total], recorded[share]):
-            yield take((total, share), together)
+    for total, share in sorted(product(totals, shares), key=partial(_doubt, recorded, likely)):
+        most = _smaller(rest[total], rest[share])
+        if recorded[share].owners.partners:
+            most = _as_recorded(most, recorded[total], recorded[share])
+        elif recorded[share].owners.under_total is False:
+            # The share may have lost its total during the day, so they only go together where they must.
+            most = _smaller(most, _overlap(rest[namespace], (rest[account] for account in (*totals, *shares))))
+        if most:
+            yield take((total, share), most)
     for account in (*totals, *shares):
         if rest[account]:
             yield take((account,), rest[account])
@@ -92,27 +93,47 @@ def parts_of(
         yield take((), rest[namespace])
 
 
+def _doubt(recorded: Recorded, likely: Container[Pair], accounts: tuple[str, str]) -> tuple[bool, ...]:
+    """Sorts a total and a share by how doubtful it is that they have spent together. Recorded partners come first."""
+    total, share = (recorded[account] for account in accounts)
+    is_unlikely = pair_of(accounts) not in likely
+    return not share.owners.partners, share.owners.under_total is False, is_unlikely, total.spent != share.spent
+
+
 def totals_in(namespace: str, recorded: Recorded, quotas: Mapping[str, QuotaView]) -> list[str]:
-    """Returns the accounts of the totals. A quota of unknown scope is one if the shares would overlap otherwise."""
+    """Returns the accounts of the totals. A quota of unknown scope is one if the shares would overlap otherwise.
+
+    The bill's exclusive amounts need a closer guess (`exclusive.py`). Here, it only matters what overlaps.
+    """
     roles = {account: is_total(recorded[account].owners, quotas) for account in sorted(recorded.keys() - {namespace})}
     for unknown in [account for account, role in roles.items() if role is None]:
-        shares = (negated(recorded[account].spent) for account, role in roles.items() if not role)
-        whole = recorded[namespace].spent
-        rest = reduce(added, shares, dict(whole))
-        roles[unknown] = any(abs(left) > ROUNDING and left * whole.get(name, 0) < 0 for name, left in rest.items())
+        shares = [recorded[account].spent for account, role in roles.items() if not role]
+        roles[unknown] = bool(_overlap(recorded[namespace].spent, shares))
     return [account for account, role in roles.items() if role]
 
 
-def _together(most: Amounts, total: Day | AccountEntry, share: Day | AccountEntry) -> Amounts:
+def _overlap(whole: Amounts, accounts: Iterable[Amounts]) -> Amounts:
+    """Returns how far the sum of some accounts exceeds the namespace's. All amounts are negative for a credit."""
+    excess = reduce(added, accounts, negated(whole))
+    return {
+        name: amount for name, amount in excess.items() if abs(amount) > ROUNDING and amount * whole.get(name, 0) > 0
+    }
+
+
+def _smaller(first: Amounts, second: Amounts) -> Amounts:
+    return {name: least for name in first if (least := min(first[name], second.get(name, ZERO), key=abs))}
+
+
+def _as_recorded(most: Amounts, total: Day | AccountEntry, share: Day | AccountEntry) -> Amounts:
     """Returns what a total and a share have spent together, given the `most` that both have left to explain."""
-    if not share.owners.partners:
-        return {} if share.owners.under_total is False else added(most, {})
     for own, other in ((share, total), (total, share)):
         if own.owners.partners:
             known = by_partner(own.spent, own.owners.partners).get(other.owners.quotas[0].name, {})
-            most = {name: most.get(name, ZERO) for name in known}
-            most |= {name: amount for name, amount in known.items() if int(most[name] - amount) >= ROUNDING}
-    return added(most, {})
+            # The recorded amount wins, unless it only differs by rounding.
+            most = {name: amount for name, amount in most.items() if name in known} | {
+                name: amount for name, amount in known.items() if int(most.get(name, ZERO) - amount) >= ROUNDING
+            }
+    return most
 
 
 def shares_of(namespace: str, changes: Mapping[Part, Amounts], teams: Iterable[Part]) -> list[Entries]:

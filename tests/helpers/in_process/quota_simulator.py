@@ -18,9 +18,9 @@ from admission.quota.model.books import Day
 from admission.quota.model.selection import QuotaSelector, Resolution, Selection, Selectors
 from admission.quota.model.spending import millis_of
 from admission.quota.model.view_cache import ViewCache
+from admission.quota.write_rules.booking_change import BookingChange
 from admission.quota.write_rules.change import Change
 from admission.quota.write_rules.charged_change import ChargedChange
-from admission.quota.write_rules.correction_change import BookingChange
 from admission.quota.write_rules.day_recording import DayRecording, has_ended_days
 from admission.quota.write_rules.namespace_change import NamespaceChange
 from admission.quota.write_rules.quota_change import QuotaChange
@@ -29,7 +29,6 @@ from apis.garden.storage_keys import (
     IDLE_SPENDING,
     NAMESPACE_LEDGERS,
     SELECTORS,
-    corrected_key,
     items_key,
     namespace_ledger_key,
     object_key,
@@ -37,7 +36,6 @@ from apis.garden.storage_keys import (
     resource_prefix,
 )
 from apis.garden.v1beta1.register import BY_KIND
-from apis.garden.v1beta1.reports.correction import days_of
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Put, Snapshot
 from apis.meta.values import Object
@@ -191,8 +189,7 @@ class QuotaSimulator:
             if (spec := record.object()["spec"])["namespace"] == namespace
             and spec["date"].startswith(when[: len("YYYY-MM")])
         ]
-        sums = self.records.get(corrected_key(days_of(when)[0], namespace))
-        change.use(bound, [*earlier, sums] if sums else [], millis_of(self.now))
+        change.use(bound, earlier, millis_of(self.now))
 
     def put(self, obj: Object, *, dry_run: bool = False) -> None:
         """Creates or replaces an object. Raises StatusError if it is refused."""

@@ -185,7 +185,7 @@ def test_an_accounts_form_only_lists_its_own_credits_and_leads_back(site) -> Non
     assert cancels_to() == dict(parse_qsl(invoice))
     page.press(CONFIRM)
 
-    assert mentions(page.texts("h1")[0] + page.text(), "garden-trial/paid")
+    assert dict(parse_qsl(urlsplit(page.url).query))["quota"] == "garden-trial/paid"
     assert "for-trial" not in page.page
 
 

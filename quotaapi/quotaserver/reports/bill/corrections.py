@@ -49,7 +49,7 @@ async def booked_corrections(
                 undos[undone] = correction["metadata"]["name"]
             when = date.fromisoformat(correction["status"]["bookingDate"])
             if first <= when <= last and not _is_of_predecessor(booking := Booking.of_record(record), scope):
-                booked = BookedCorrection(booking.shares or [booking.accounts], _details(correction), booking.budgets)
+                booked = BookedCorrection(booking.all_shares, _details(correction), booking.budgets)
                 found.append((_order(correction), when, booked))
     by_date = defaultdict(list)
     for _, when, booked in sorted(found, key=lambda entry: entry[0]):

@@ -358,6 +358,23 @@ async def test_deleted_quotas_of_the_first_releases_are_refunded_in_full(world: 
     assert await owed(world) == {}
 
 
+async def test_a_share_that_lost_its_total_on_an_earlier_releases_day_is_refunded_in_full(world: World) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        encode = Owners.encode
+        patch.setattr(Owners, "encode", lambda own: encode(replace(own, partners={}, under_total=False)))
+        await start(world, aws="1")
+        world.wait(hours=4)
+        await rebind(world, "aws", "share")
+        world.wait(hours=6)
+        await world.delete("quotaclaims", "a", "aws")
+        world.wait(days=1)
+        await world.record_days()
+
+    await correct(world, DAY, "-10")
+
+    assert await owed(world) == {}
+
+
 async def test_the_recount_restores_the_partners_for_the_next_day(world: World) -> None:
     await rebind(world, "gcp", "gcp")
     with earlier_release(knows_totals=True):
