@@ -18,6 +18,9 @@ Object = dict[str, Any]
 Amounts = dict[str, Fraction]
 """Amounts keyed by metric. Depending on the context, they are rates, or rates multiplied by hours."""
 
+Pair = frozenset[str]
+"""The names of a binding's quotas. It is empty for what runs without any."""
+
 METRICS = ("cost", "cpu", "example.com/seats")
 """The metrics that the oracle knows how to compute."""
 BILLING_LABELS = ("team", "department", "cost-center")
@@ -113,6 +116,9 @@ class SpendingOracle:
         self.days: dict[tuple[Account, date], _Day] = {}
         self.corrections: list[_Correction] = []
         self._rates: dict[Account, Amounts] = {}
+        self._pair_rates: dict[tuple[str, Pair], Amounts] = {}
+        self._pairs: dict[tuple[str, date], dict[Pair, Amounts]] = defaultdict(lambda: defaultdict(dict))
+        """What each namespace and day still owes under each pair."""
         self._items: dict[Account, list[tuple[Item, Fraction]]] = defaultdict(list)
         self._budgets: dict[tuple[Quota, str, date], Amounts] = defaultdict(dict)
         """The spending that counts against each budget, keyed by quota, namespace and first day of the period."""
@@ -128,11 +134,13 @@ class SpendingOracle:
             if not account.bound_to and account.namespace not in cluster.namespaces:
                 self.owners[account] = Owners(_remaining(owners.quotas, selectors), owners.labels)
         self._rates = defaultdict(dict)
+        self._pair_rates = defaultdict(dict)
         self._items.clear()
         for workload in cluster.workloads:
             namespace = workload["metadata"]["namespace"]
             rate = rate_of(workload, cluster.profile)
             add(self._rates[Account(namespace)], rate)
+            add(self._pair_rates[namespace, frozenset(quota.name for quota in _bound_quotas(workload, cluster))], rate)
             items = list(_items_of(workload, cluster))
             self._items[Account(namespace)] += items
             for quota in _bound_quotas(workload, cluster):
@@ -155,38 +163,25 @@ class SpendingOracle:
                 for item, quantity in self._items[account]:
                     day.quantities[item] += quantity * hours
                 self._count_against_budgets(self.owners[account], account.namespace, today, spent)
+            for (namespace, pair), rate in self._pair_rates.items():
+                add(self._pairs[namespace, today][pair], {metric: amount * hours for metric, amount in rate.items()})
             self.now = end
 
     def hourly_items(self, account: Account) -> Fraction:
         """Returns the hourly cost of an account's line items."""
         return sum((item.unit_price * quantity for item, quantity in self._items[account]), Fraction())
 
-    def bound_quotas(self, namespace: str, day: date) -> list[Quota]:
-        """Returns the quotas with bindings under which a namespace has spent anything on a day."""
-        return sorted(
-            quota
-            for (account, when), found in self.days.items()
-            if (account.namespace, when) == (namespace, day) and account.bound_to and found.spent
-            for quota in found.owners.quotas
-        )
-
-    def needs_quotas(self, correction: Object) -> bool:
-        """Reports whether a Correction of one metric would reach an account that only had a part of the spending."""
-        namespace, day, amounts = _terms(correction)
-        ((metric, amount),) = amounts.items()
-
-        def spent(account: Account) -> Amounts:
-            return self.days[account, day].spent if amount > 0 else self.net(account, day)
-
-        whole = spent(Account(namespace)).get(metric, Fraction())
-        parts = (spent(Account(namespace, quota.name)) for quota in self.bound_quotas(namespace, day))
-        reached = (part.get(metric, Fraction()) for part in parts if amount > 0 or metric in part)
-        return amount != -whole and any(whole - part >= Fraction(1, 100) for part in reached)
+    def pairs(self, namespace: str, day: date, metric: str) -> dict[Pair, Fraction]:
+        """Returns what is left of a day's metric under each pair that has run. It isn't rounded."""
+        return {pair: spent.get(metric, Fraction()) for pair, spent in self._pairs[namespace, day].items()}
 
     def correct(self, correction: Object) -> None:
-        """Books a Correction. If it has `spec.quotas`, they must all be quotas with bindings."""
+        """Books a Correction that names a pair's quotas, or is a full refund, or is for a day with a single pair."""
         namespace, day, amounts = _terms(correction)
         named = list(map(_name, correction["spec"]["quotas"])) if "quotas" in correction["spec"] else None
+        for pair, owed in self._pairs[namespace, day].items():
+            if named is None or pair == set(named):
+                add(owed, {metric: max(amount, -owed.get(metric, Fraction())) for metric, amount in amounts.items()})
         shares = {}
         for (account, when), found in self.days.items():
             is_chosen = named is None or account.bound_to in named

@@ -53,6 +53,7 @@ OUTAGE = datetime(2032, 2, 5, tzinfo=UTC), datetime(2032, 2, 19, tzinfo=UTC)
 GROUPINGS = ("namespace", "label:team", "quota")
 ACCOUNTS = [f"{QUOTA_NAMESPACE}/{name}" for name in TOTALS.values()]
 WORKLOADS_AT_ONCE = 6
+CENT = Fraction(1, 100)
 TOLERANCE = Fraction(1, 10**4)
 """A hundredth of a cent. The hourly cost of a pod is rounded up to a billionth."""
 
@@ -154,22 +155,23 @@ class Quarter:
         too_much = (nanos + 1) | 1  # An odd amount can't be the rounded spending, which is accepted.
         refused = await self._api.request("POST", "corrections", correction(-too_much))
         assert refused.status == 422, refused
-        accepted = correction(self.chance.choice((-nanos, -self.chance.randint(1, nanos), nanos)))
-        if self.oracle.needs_quotas(accepted):
-            refused = await self._api.request("POST", "corrections", accepted)
-            assert refused.causes == [("spec.quotas", "FieldValueRequired")], refused
-            accepted["spec"]["quotas"] = self._one_account(row)
+        amount = self.chance.choice((-nanos, -self.chance.randint(1, nanos), nanos))
+        accepted = correction(amount)
+        pairs = self.oracle.pairs(row.name, row.date, metric)
+        if len(pairs) > 1 and amount != -nanos:
+            owing = sorted((pair for pair in pairs if pairs[pair] > 2 * CENT), key=sorted)
+            if len(owing) > 1:
+                refused = await self._api.request("POST", "corrections", correction(amount // 2))
+                assert refused.causes == [("spec.quotas", "FieldValueRequired")], refused
+            if not owing:
+                return
+            pair = self.chance.choice(owing)
+            accepted = correction(int(pairs[pair] * 10**9 * amount / nanos / 4) or 1)
+            accepted["spec"]["quotas"] = [{"namespace": QUOTA_NAMESPACE, "name": name.split("/")[1]} for name in pair]
             self.company.seen["account named"] += 1
         answer = await self._api.request("POST", "corrections", accepted)
         assert answer.status == 201, answer
         self.oracle.correct(accepted)
-
-    def _one_account(self, row: Row) -> list[Object]:
-        """Returns references to at most one total and one share that a namespace has used on a day."""
-        quotas = self.oracle.bound_quotas(row.name, row.date)
-        self.chance.shuffle(quotas)
-        by_scope = {quota.is_per_namespace: quota.name.partition("/")[2] for quota in quotas}
-        return [{"namespace": QUOTA_NAMESPACE, "name": name} for name in by_scope.values()]
 
     async def compare_bills(self) -> None:
         for group_by in GROUPINGS:
