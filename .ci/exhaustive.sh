@@ -3,7 +3,7 @@
 # Each part takes less than an hour on two cores, and each test with the mark `exhaustive` is in exactly one.
 parts=(slow properties servers meter clusters)
 if $with_node; then
-    parts+=(node workers)
+    parts+=(chart node workers)
 fi
 for part in "$@"; do
     if [[ " ${parts[*]} " != *" $part "* ]]; then
@@ -42,6 +42,7 @@ part_clusters() {
     jupyterhub=$(pypi_bin jupyterhub==6.3.0 jupyterhub-kubespawner==7.2.1 configurable-http-proxy==0.4.0) || return
     PATH="$PATH:$airflow:$jupyterhub" with_cluster tests/e2e --ignore=tests/e2e/meter
 }
+part_chart() { with_cluster --randomly-dont-reorganize -m "node and not exhaustive" tests/node; }
 part_node() { with_cluster --randomly-dont-reorganize tests/node --ignore=tests/node/test_workers.py; }
 part_workers() { with_cluster --randomly-dont-reorganize tests/node/test_workers.py; }
 

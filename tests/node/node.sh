@@ -33,9 +33,8 @@ create_cgroups() {
         cgroups+=("$parent/quotaapi-node")
         mkdir -p "${cgroups[-1]}"
         case $controller in
-        # The node's tests expect answers within seconds, so it comes before the dozens of processes that run beside it.
-        # Each of those has 1024.
-        cpu) echo 32768 >"${cgroups[-1]}/cpu.shares" ;;
+        # By default the whole node would get as much CPU as one process beside it.
+        cpu) echo 4096 >"${cgroups[-1]}/cpu.shares" ;;
         cpuset) cp "$parent"/cpuset.{cpus,mems} "${cgroups[-1]}" ;;
         esac
     done
