@@ -285,10 +285,10 @@ def _spec(date: str, amount: Fraction, quotas: list[Object] | None = None) -> Ob
     return spec if quotas is None else spec | {"quotas": quotas}
 
 
-MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(8, 200)]
+MORE_SEEDS = [pytest.param(seed, marks=pytest.mark.exhaustive) for seed in range(5, 200)]
 
 
-@pytest.mark.parametrize("seed", [*range(8), *MORE_SEEDS])
+@pytest.mark.parametrize("seed", [*range(5), *MORE_SEEDS])
 async def test_every_bill_agrees_with_the_model_and_is_zero_after_the_last_refund(seed: int) -> None:
     async with a_world() as world:
         program = Program(world, seed)

@@ -266,10 +266,10 @@ def test_repeating_a_credit_that_was_undone_says_so(site, capsys) -> None:
 @pytest.mark.parametrize(
     ("invoice", "choice"),
     [
-        ("namespace=maps", {}),
-        ("label=team=shop", {"Which of its namespaces": "web"}),
-        ("quota=garden-trial/shop", {"Which of its namespaces": "web"}),
-        (PAID, {}),
+        pytest.param("namespace=maps", {}, marks=pytest.mark.slow),
+        pytest.param("label=team=shop", {"Which of its namespaces": "web"}, marks=pytest.mark.slow),
+        pytest.param("quota=garden-trial/shop", {"Which of its namespaces": "web"}, marks=pytest.mark.slow),
+        pytest.param(PAID, {}, marks=pytest.mark.slow),
         ("quota=garden-trial/share", {"Which account": "garden-trial/trial garden-trial/share"}),
     ],
     ids=["namespace", "label", "team's quota", "total", "share"],
