@@ -1,4 +1,4 @@
-"""Each predicted end and each forecast equals that of a model, and the model is what really happens.
+"""Predicted ends, the dates on which budgets run out, and forecasts equal those of a model which is what happens.
 
 The model shares no code with the server. It adds up each cluster's spending from the start of the program, and searches
 for the moment at which a budget is spent. Its times are in Unix milliseconds, and its amounts in units times those.
@@ -16,8 +16,10 @@ from random import Random
 import pytest
 
 from apis.garden.v1beta1.gardener.shoot import CHOSEN_EXPIRATION, EXPIRATION
+from apis.garden.v1beta1.register import APPLIED_QUOTA
 from apis.meta.values import Object
-from quotaapi.quotaserver.reports import survey
+from quotaapi.apiserver.endpoints.request.list_options import list_query
+from quotaapi.quotaserver.prediction import survey
 from tests.helpers.in_process.trial import Trial, a_trial
 from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot, a_worker
 
@@ -77,6 +79,7 @@ class Quota:
     period: str
     hours: dict[str, int]
     grants: list[Grant] = field(default_factory=list)
+    when_spent: str = "Expire"
 
     def renews_on(self, day: datetime) -> bool:
         first = day.day == 1
@@ -90,12 +93,20 @@ class Budget:
 
     quota: Quota
     metric: str
+    projects: list[str]
     clusters: list[Cluster]
     grants: list[Grant]
 
     def is_spent(self, since: int, time: int) -> bool:
         hours = self.quota.hours[self.metric] + sum(grant.hours for grant in self.grants if grant.end > time)
         return sum(cluster.spent(self.metric, since, time) for cluster in self.clusters) >= hours * HOUR
+
+    def runs_out(self, renewals: list[int], now: int) -> int | None:
+        """Returns the first moment from `now` on at which the budget is spent, unless it renews before that."""
+        since, until = next((since, until) for since, until in pairwise(renewals) if now < until)
+        times = range(now, until)
+        index = bisect_left(times, True, key=lambda time: self.is_spent(since, time))
+        return times[index] if index < len(times) else None
 
     def spent_at(self, renewals: list[int]) -> int:
         """Returns the first moment at which the budget is spent, and doesn't renew within the grace period."""
@@ -132,6 +143,8 @@ class Program:
         for account in ACCOUNTS:
             self.quotas.append(self.a_quota(random, f"{account}-total", "secret", account))
             self.quotas.append(self.a_quota(random, f"{account}-share", "project", account))
+        for quota in self.quotas:
+            quota.when_spent = random.choice(("Expire", "Expire", "Expire", "Deny"))
         self.events = self.play()
 
     def some_end(self, random: Random) -> int:
@@ -147,10 +160,14 @@ class Program:
             quota.grants.append(Grant(project, random.choice(metrics), random.randint(1, 500), self.some_end(random)))
         return quota
 
+    def groups(self, quota: Quota) -> list[list[str]]:
+        """Returns the projects that spend each of a quota's budgets together."""
+        projects = self.projects if quota.account else self.department
+        return [[project] for project in projects] if quota.scope == "project" else [projects]
+
     def budgets(self) -> Iterator[Budget]:
         for quota in self.quotas:
-            projects = self.projects if quota.account else self.department
-            for group in [[project] for project in projects] if quota.scope == "project" else [projects]:
+            for group in self.groups(quota):
                 for metric in quota.hours:
                     clusters = [
                         cluster
@@ -160,7 +177,7 @@ class Program:
                         and metric in HOURLY[cluster.machine]
                     ]
                     grants = [grant for grant in quota.grants if grant.project in group and grant.metric == metric]
-                    yield Budget(quota, metric, clusters, grants)
+                    yield Budget(quota, metric, group, clusters, grants)
 
     def renewals(self, quota: Quota) -> list[int]:
         """Returns the start of the program, and of each of a quota's later periods."""
@@ -175,7 +192,7 @@ class Program:
         horizon = self.start + HORIZON_DAYS * 24 * HOUR
         renewals = {quota.name: self.renewals(quota) for quota in self.quotas}
         events = {time for times in renewals.values() for time in times}
-        waiting = list(self.budgets())
+        waiting = [budget for budget in self.budgets() if budget.quota.when_spent == "Expire"]
         while waiting:
             # A deletion can only postpone the other budgets, so the earliest one is certain.
             times = [budget.spent_at(renewals[budget.quota.name]) for budget in waiting]
@@ -219,7 +236,7 @@ async def started(program: Program) -> AsyncIterator[Trial]:
             selects = None if quota.account else {"department": "yes"}
             manifest = a_quota(name=quota.name, scope=quota.scope, metrics={"cpu": "1000"}, selects=selects)
             if hours := {metric: str(amount) for metric, amount in quota.hours.items()}:
-                manifest["spec"]["budget"] = {"metrics": hours, "period": quota.period, "whenSpent": "Expire"}
+                manifest["spec"]["budget"] = {"metrics": hours, "period": quota.period, "whenSpent": quota.when_spent}
             await world.have(manifest)
         for project in program.projects:
             await world.create_namespace(project, "", department="yes" if project in program.department else "no")
@@ -253,6 +270,28 @@ async def check_ends(trial: Trial, program: Program) -> None:
         }
 
 
+async def check_budgets(trial: Trial, program: Program) -> None:
+    """Checks which budgets have a prediction in each project's AppliedQuotas, and when those run out."""
+    now = millis(trial.world.now)
+    listing = trial.world.registry.served["appliedquotas"].list("", list_query(APPLIED_QUOTA, ""))
+    found = {
+        (applied["metadata"]["namespace"], applied["spec"]["quotaRef"]["name"], metric): entry["prediction"]
+        for applied in (record.object() for record in (await trial.report(listing)).records)
+        for metric, entry in applied["status"].get("budget", {}).get("metrics", {}).items()
+        if "prediction" in entry
+    }
+    expected = {}
+    for budget in program.budgets():
+        quota = budget.quota
+        running = (cluster for cluster in program.clusters if cluster.end > now)
+        has_clusters = any(c.project in budget.projects and quota.account in ("", c.account) for c in running)
+        if has_clusters and (quota.scope == "project" or quota.when_spent == "Expire"):
+            time = budget.runs_out(program.renewals(quota), now)
+            prediction = {"exhaustionTime": text(time)} if time else {}
+            expected |= {(project, quota.name, budget.metric): prediction for project in budget.projects}
+    assert found == expected
+
+
 async def check_forecasts(trial: Trial, program: Program) -> None:
     now = trial.world.now
     scopes = [({}, {})]
@@ -276,6 +315,7 @@ async def test_the_prediction_equals_the_model(seed: int) -> None:
     program = Program(seed)
     async with started(program) as trial:
         await check_ends(trial, program)
+        await check_budgets(trial, program)
         await check_forecasts(trial, program)
 
 
@@ -290,6 +330,7 @@ async def test_the_model_is_what_happens(seed: int, monkeypatch: pytest.MonkeyPa
             for time in (event - 1, event):
                 trial.world.now = moment(time)
                 await check_ends(trial, program)
+            await check_budgets(trial, program)
             await check_forecasts(trial, program)
 
         first_month = f"from={moment(program.start):%Y-%m}-01&to={moment(month_end - 1):%F}"

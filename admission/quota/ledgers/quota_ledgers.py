@@ -93,7 +93,7 @@ def _show_limits(
     else:
         status["budget"] = budget_status(budget, spending, percent)
     near_limits = near(limits, spending.used, percent)
-    reached: list[NearMetric | BudgetUse] = [*near_budgets(budget, spending, percent), *near_limits]
+    reached: list[NearMetric | BudgetUse] = [*near_budgets(quota, budget, spending), *near_limits]
     set_near_limit(status, stored, reached, percent, clock)
 
 

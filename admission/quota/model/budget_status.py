@@ -1,6 +1,7 @@
 """Compares a ledger's spending with its budget. The results are used in the status, in warnings and by controllers."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 
 from admission.quota.model.grants import granted_budget
 from admission.quota.model.spending import MAX_CLOCK_LAG, Spending, moment_of, spending_of
@@ -33,9 +34,13 @@ def budget_uses(budget: QuotaBudget | None, spending: Spending) -> Sequence[Budg
     return uses
 
 
-def near_budgets(budget: QuotaBudget | None, spending: Spending, warn_at: int) -> list[BudgetUse]:
-    """Returns the metrics for which at least `warn_at` percent of the budget has been spent."""
-    return [use for use in budget_uses(budget, spending) if use.state(warn_at) != BELOW_THRESHOLD]
+def near_budgets(quota: QuotaView, budget: QuotaBudget | None, spending: Spending) -> list[BudgetUse]:
+    """Returns the metrics whose spending has reached the quota's warning threshold, for warnings and conditions.
+
+    Admission can't afford the prediction, so those have no date if the prediction could contradict it.
+    """
+    near = [use for use in budget_uses(budget, spending) if use.state(quota.warn_at) != BELOW_THRESHOLD]
+    return [replace(use, runs_out=None) for use in near] if near and quota.has_prediction(spending.used) else near
 
 
 def budget_status(budget: QuotaBudget, spending: Spending, warn_at: int) -> Object:

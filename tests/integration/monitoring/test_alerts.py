@@ -63,6 +63,10 @@ def test_no_alert_has_the_severity_that_kube_prometheus_stack_inhibits() -> None
     assert {alert["labels"]["severity"] for alert in alerts} == {"notice", "warning", "critical"}
 
 
+def test_no_group_has_more_rules_than_mimir_accepts() -> None:
+    assert max(len(group["rules"]) for group in impatient_rules()) <= 20
+
+
 def old_certificate(data_dir: Path) -> Sequence[str]:
     """Options for a serving certificate that expires in ten days. It also stands for a client CA that does."""
     files = ensure_certificates(data_dir, "127.0.0.1", lambda: datetime.now(UTC))

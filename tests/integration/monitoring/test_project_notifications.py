@@ -29,10 +29,12 @@ pytestmark = [
     pytest.mark.skipif(not (BINARY and ALERTMANAGER), reason="there is no prometheus or no alertmanager"),
 ]
 
+START = datetime(2026, 3, 30, 18, tzinfo=UTC)
 BLUE = "blue@example.com"
 GREEN = "#quota-green"
 COPIED = "copied@example.com"
-PREDICTION = "clusters in namespace blue will be deleted at about"
+RED = "Red@Example.com"
+PREDICTION = "in namespace blue will be deleted at about"
 PREDICTING = 'ALERTS{reason="BudgetRunningOut"}'
 SPONSORS = {"aws": "aws@example.com", "gcp": "gcp@example.com"}
 STRANGERS = ("eve@elsewhere.invalid", "blue@example.com.elsewhere.invalid", f"eve@elsewhere.invalid,{BLUE}", "#general")
@@ -40,7 +42,7 @@ STRANGERS = ("eve@elsewhere.invalid", "blue@example.com.elsewhere.invalid", f"ev
 
 @dataclass
 class Program:
-    """Two accounts, whose machines cost 1 an hour. The servers' clock stands still, near Prometheus' time."""
+    """Two accounts, whose machines cost 1 an hour. The servers' clock stands still, 30 hours before a month ends."""
 
     api: Api
     clock: SetClock
@@ -48,17 +50,17 @@ class Program:
     prometheus: Prometheus
     inbox: Inbox
 
-    async def add_project(self, namespace: str, address: str | None) -> None:
+    async def add_project(self, namespace: str, address: str | None, share: str = "") -> None:
         for account in SPONSORS:
-            quotas = [f"{account}-total", f"{account}-share"]
+            quotas = [f"{account}-total", share or f"{account}-share"]
             binding = a_binding(name=account, namespace=namespace, quotas=quotas, secret=account)
             binding["metadata"]["annotations"] = {NOTIFY: address} if address else {}
             await self.api.have(binding)
 
-    async def add_cluster(self, namespace: str, account: str, hours: int) -> str:
+    async def add_cluster(self, namespace: str, account: str, hours: int, name: str = "") -> str:
         """Creates a cluster that expires after some hours. Returns the words that announce it."""
         end = self.clock.now + timedelta(hours=hours)
-        shoot = a_shoot(f"{account}-{hours}", namespace=namespace, binding=account)
+        shoot = a_shoot(name or f"{account}-{hours}", namespace=namespace, binding=account)
         shoot["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(end)}
         await self.api.have(shoot)
         return f"namespace {namespace} will be deleted at {end:%F %T}"
@@ -81,6 +83,17 @@ class Program:
     def count(self, recipient: str, words: str) -> int:
         return self.inbox.texts.get(recipient, "").count(words)
 
+    def deletions(self, recipient: str) -> list[tuple[str, ...]]:
+        """Returns the cluster, the namespace, "about" for a prediction, and the minute of each announced deletion."""
+        pattern = r"(?:he cluster (\S+)|A cluster|clusters) in namespace (\S+) will be deleted at (about)? ?(.{16})"
+        return sorted(re.findall(pattern, self.inbox.texts.get(recipient, "")))
+
+    async def settle(self) -> None:
+        """Waits for a new message, so that all earlier alerts have had as much time to arrive."""
+        name = f"marker-{len(self.inbox.texts)}"
+        await self.add_project(name, f"{name}@example.com")
+        await self.inbox.receives(f"{name}@example.com", await self.add_cluster(name, "gcp", 1))
+
 
 def quotas_of_account(account: str) -> list[Object]:
     total = a_quota(name=f"{account}-total", metrics={"shoots": "100"})
@@ -88,10 +101,15 @@ def quotas_of_account(account: str) -> list[Object]:
     return [total, a_quota(name=f"{account}-share", scope="project", metrics={"shoots": "20"})]
 
 
-def steady_rules() -> list[Object]:
-    """Returns rules under which a stall that fails both scrapes repeats no message. Those for clusters need no help."""
+def steady_rules(start: datetime) -> list[Object]:
+    """Returns rules under which a stall that fails both scrapes repeats no message. Those for clusters need no help.
+
+    Their time begins at `start`.
+    """
     groups = all_rules()
+    offset = round((start - datetime.now(UTC)).total_seconds())
     for rule in (rule for group in groups for rule in group["rules"]):
+        rule["expr"] = rule["expr"].replace("time()", f"(time() + {offset})")
         if rule.get("alert") in ("QuotaExhausted", "QuotaRequestDecided"):
             rule["keep_firing_for"] = "1h"
     return groups
@@ -99,7 +117,7 @@ def steady_rules() -> list[Object]:
 
 @pytest.fixture
 async def program(tmp_path: Path, own_etcd_url: str) -> AsyncIterator[Program]:
-    clock = SetClock(tmp_path / "clock", datetime.now(UTC).replace(microsecond=0), surveys_often=True)
+    clock = SetClock(tmp_path / "clock", START, surveys_often=True)
     inbox = Inbox()
     async with AsyncExitStack() as ending:
         servers = [
@@ -110,12 +128,12 @@ async def program(tmp_path: Path, own_etcd_url: str) -> AsyncIterator[Program]:
         await api.have(a_priced_profile(small="1", gp2="0"), *quotas_of_account("aws"), *quotas_of_account("gcp"))
         port = await ending.enter_async_context(alertmanager(tmp_path, inbox, copied_route("routed", COPIED)))
         prometheus = Prometheus(
-            tmp_path / "prometheus", servers, rules=steady_rules(), alertmanager=port, resend_delay="30s"
+            tmp_path / "prometheus", servers, rules=steady_rules(START), alertmanager=port, resend_delay="30s"
         )
         yield Program(api, clock, servers, ending.enter_context(prometheus), inbox)
 
 
-async def test_a_project_hears_once_of_each_cluster_limit_and_request_and_of_nothing_else(program: Program) -> None:
+async def test_a_project_hears_once_of_each_cluster_and_request_and_of_nothing_else(program: Program) -> None:
     inbox = program.inbox
     others = {"green": GREEN} | {f"hostile-{number}": address for number, address in enumerate(STRANGERS)}
     for namespace, address in {"blue": BLUE, **others}.items():
@@ -132,13 +150,13 @@ async def test_a_project_hears_once_of_each_cluster_limit_and_request_and_of_not
     await program.change("aws-total", metrics={"shoots": "8"})
     await inbox.receives(SPONSORS["aws"], "aws-total: the limit")
     await program.change("gcp-share", metrics={"shoots": "2"})
-    await inbox.receives(BLUE, "gcp-share, namespace blue: the limit")
+    await program.prometheus.until('ALERTS{alertname="QuotaExhausted", quota="gcp-share"}')
     await program.api.have(a_request(namespace="blue", quota="aws-share", metrics={"shoots": "2"}))
     await program.api.request("PUT", "namespaces/blue/quotarequests/request/approval", {"decision": "Deny"})
     await inbox.receives(BLUE, "was denied")
     await inbox.receives(GREEN, "namespace green will be deleted")
 
-    expected = [*announced, "the limit", "was denied"]
+    expected = [*announced, "was denied"]
     assert [program.count(BLUE, words) for words in expected] == [1] * len(expected)
     assert [len(message.splitlines()) for message in inbox.messages[BLUE]] == [1] * len(expected)
     assert "A cluster in blue will be deleted" in inbox.subjects[BLUE]
@@ -159,18 +177,25 @@ async def test_a_prediction_is_announced_once_although_it_moves_and_a_raised_bud
     for machines in range(2, 7):
         await program.api.have(a_shoot(f"more-{machines}", namespace="blue", binding="aws"))
         end = program.clock.now + timedelta(hours=40 / machines + 24, minutes=1)
-        soon = f'quota:quotaapi_shoot_predicted_soon:timestamp{{recipient="{BLUE}"}}'
+        soon = f'quota:quotaapi_shoot_deletion:announced{{shoot="endless", recipient="{BLUE}"}}'
         await program.prometheus.until(f"{soon} < {end.timestamp()}")
-    # A message about the creates would have had as much time to arrive as this one.
-    await inbox.receives(BLUE, await program.add_cluster("blue", "gcp", 50))
-    assert program.count(BLUE, PREDICTION) == 1
+    await program.settle()
+    heard = program.deletions(BLUE)
+    # Each new cluster has a message, which repeats the other predictions of its binding.
+    assert {cluster for cluster, *_ in heard} == {"endless", *(f"more-{number}" for number in range(2, 7))}
+    assert program.count(SPONSORS["aws"], PREDICTION) == 1
+
+    await program.set_budget("aws-share", 30)
+    await program.prometheus.until(f"{soon} < {(end - timedelta(hours=1)).timestamp()}")
+    await program.settle()
+    assert program.deletions(BLUE) == heard
 
     await program.set_budget("aws-share", 10_000)
     await program.prometheus.until(f"absent({PREDICTING})")
 
-    assert program.count(BLUE, PREDICTION) == 1
+    assert program.deletions(BLUE) == heard
     assert set(re.findall(r"namespace (\w+)", inbox.texts[BLUE])) == {"blue"}
-    assert inbox.texts.keys() <= {BLUE, COPIED, *SPONSORS.values(), "operators"}
+    assert {name for name in inbox.texts if "marker" not in name} <= {BLUE, COPIED, *SPONSORS.values(), "operators"}
 
 
 async def test_two_budgets_are_announced_once_across_a_restart_and_a_spent_one_gives_the_final_date(
@@ -190,6 +215,98 @@ async def test_two_budgets_are_announced_once_across_a_restart_and_a_spent_one_g
 
     await program.prometheus.until(f'count({PREDICTING} and ALERTS{{recipient="{BLUE}"}}) == 1')
     await inbox.receives(SPONSORS["gcp"], "is spent")
-    await until(lambda: program.count(BLUE, "A cluster in") >= 2, seconds=120)
-    assert [program.count(BLUE, words) for words in (PREDICTION, announced, "A cluster in")] == [2, 1, 2]
+    await until(lambda: program.count(BLUE, "The cluster") >= 2, seconds=120)
+    assert [program.count(BLUE, words) for words in (PREDICTION, announced, "The cluster")] == [2, 1, 2]
     assert "total" not in inbox.texts[BLUE]
+
+
+def minute(hours: int) -> str:
+    return f"{START + timedelta(hours=hours):%F %R}"
+
+
+async def test_each_address_hears_once_of_each_date_across_a_months_end_and_a_restart(
+    program: Program, own_etcd_url: str
+) -> None:
+    sponsor = SPONSORS["aws"]
+    share = a_quota(name="both", scope="project", metrics={"shoots": "20"})
+    share["spec"] |= {"contact": sponsor, "budget": {"metrics": {"cost": "20"}, "whenSpent": "Expire"}}
+    await program.api.have(share)
+    await program.add_project("blue", BLUE, "both")
+    await program.add_project("green", GREEN, "both")
+    # March's budget is spent too late to delete them. April's is spent after 40 hours.
+    await program.api.have(a_shoot("endless", namespace="blue", binding="gcp"))
+    await program.add_cluster("blue", "aws", 70, "dated")
+    await program.add_cluster("green", "aws", 50, "secret")
+    await until(lambda: len(program.deletions(sponsor)) >= 3, seconds=120)
+
+    for hours in (12, 31):
+        program.clock.set(START + timedelta(hours=hours))
+        await program.restart_both_servers(own_etcd_url)
+    program.clock.set(START + timedelta(hours=40))
+    await until(lambda: program.count(BLUE, "The cluster") >= 2, seconds=120)
+    await program.settle()
+
+    for name in ("endless", "dated"):
+        shoot = (await program.api.get("Shoot", "blue", name)).body
+        assert shoot["metadata"]["annotations"][EXPIRATION].replace("T", " ").startswith(minute(64))
+    final, predicted = ("blue", "", minute(64)), ("blue", "about", minute(64))
+    assert program.deletions(BLUE) == [(name, *date) for name in ("dated", "endless") for date in (final, predicted)]
+    assert program.deletions(GREEN) == [("secret", "green", "", minute(50))]
+    assert program.deletions(sponsor) == [
+        ("", *final),
+        ("", *predicted),
+        ("", *predicted),
+        ("", "green", "", minute(50)),
+    ]
+    assert [date for date in program.deletions(SPONSORS["gcp"]) if "blue" in date] == [("", *final), ("", *predicted)]
+
+
+async def test_no_message_gives_a_date_after_the_predicted_one(program: Program) -> None:
+    await program.set_budget("aws-share", 20)
+    await program.add_project("blue", BLUE)
+
+    await program.add_cluster("blue", "aws", 60)
+
+    await program.inbox.receives(BLUE, f"{PREDICTION} {minute(44)}")
+    await program.settle()
+    assert not any(minute(60) in text for text in program.inbox.texts.values())
+
+
+async def test_the_project_is_told_the_name_and_the_contact_of_both_quotas_is_told_once(program: Program) -> None:
+    await program.change("aws-share", contact=SPONSORS["aws"])
+    await program.add_project("blue", BLUE)
+
+    await program.inbox.receives(BLUE, await program.add_cluster("blue", "aws", 10, "dev"))
+
+    await program.settle()
+    told = program.deletions(BLUE), program.deletions(SPONSORS["aws"])
+    assert told == ([("dev", "blue", "", minute(10))], [("", "blue", "", minute(10))])
+
+
+async def test_letter_case_does_not_matter_in_an_address(program: Program) -> None:
+    await program.add_project("red", RED)
+
+    announced = await program.add_cluster("red", "aws", 10)
+
+    await program.settle()
+    assert announced in program.inbox.texts.get(RED, "")
+
+
+async def test_a_project_only_hears_of_a_budget_while_it_spends_it(program: Program) -> None:
+    await program.change("aws-share", budget={"metrics": {"cost": "8"}, "period": "Once"})
+    for namespace in ("blue", "green"):
+        await program.add_project(namespace, None)
+        await program.api.have(a_shoot(namespace=namespace, binding="aws"))
+    program.clock.set(START + timedelta(hours=10))
+    await program.api.delete("Shoot", "blue", "shoot")
+    await program.prometheus.until('count(quotaapi_quota_budget_rate{workload_namespace="blue"} == 0) == 2')
+
+    for namespace, address in (("blue", BLUE), ("green", GREEN)):
+        await program.api.patch(
+            "CrossSecretBinding", namespace, "aws", {"metadata": {"annotations": {NOTIFY: address}}}
+        )
+
+    await program.inbox.receives(GREEN, "budget is spent")
+    await program.prometheus.until('ALERTS{alertname="QuotaBudgetSpent", workload_namespace="blue", recipient=""}')
+    await program.settle()
+    assert BLUE not in program.inbox.texts

@@ -113,13 +113,6 @@ def test_the_metric_leaves_the_prediction_out(site: Installation) -> None:
     assert ("tight" in series, "endless" in series) == (True, False)
 
 
-def test_a_budget_only_runs_out_at_the_current_rate(site: Installation, capsys) -> None:
-    assert mentions(Reader(site.url, ADMIN, "/namespaces/brief").text(), "20 Mar at the current rate")
-    assert mentions(Reader(site.url, ADMIN, "/").text(), "at the current rate runs out in 17 days")
-    applied = site.api("GET", "namespaces/brief/appliedquotas").json()["items"][0]
-    assert applied["status"]["budget"]["metrics"]["cost"]["exhaustionTime"] == "2026-03-20T00:00:00Z"
-
-
 def test_extend_does_not_contradict_a_sponsors_extension(site: Installation, capsys) -> None:
     assert site.plugin(ADMIN, "extend", "extended/shoot", "--days", "7", now=NOW) == 0
     capsys.readouterr()

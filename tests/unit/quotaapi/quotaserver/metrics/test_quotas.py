@@ -12,6 +12,7 @@ from apis.meta.storage.record import Record, encode_body
 from apis.meta.types.times import format_rfc3339
 from apis.meta.values import Object
 from quotaapi.quotaserver.metrics.quotas import quota_metrics
+from quotaapi.quotaserver.prediction.sources import Survey
 from tests.helpers.fakes.clock import NOW
 from tests.helpers.objects.builders import a_binding, a_quota, a_request, an_object
 
@@ -61,7 +62,7 @@ def usage(namespace: str, of: str, scope: str = "project") -> Object:
 
 def scrape(cached: Cached, max_series: int = 10) -> dict[tuple[str, ...], float]:
     """Returns the values by metric name and label values."""
-    families = quota_metrics(cached, ViewCache(), max_series, lambda: NOW)  # type: ignore[arg-type]
+    families = quota_metrics(cached, ViewCache(), max_series, lambda: NOW, Survey())  # type: ignore[arg-type]
     return {(s.name, *s.labels.values()): s.value for family in families for s in family.samples}
 
 

@@ -12,7 +12,7 @@ from apis.garden.v1beta1.reports.usagereport import EndReason
 from apis.meta.types.times import parse_rfc3339
 from apis.meta.unstructured import is_terminating, text_at
 from apis.meta.values import Object
-from quotaapi.quotaserver.reports.prediction import End
+from quotaapi.quotaserver.prediction.future import End
 
 
 class StoredDates(NamedTuple):

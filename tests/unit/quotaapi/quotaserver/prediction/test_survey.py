@@ -4,13 +4,13 @@ import asyncio
 import gc
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 
 from apis.garden.storage_keys import object_key, resource_prefix
 from apis.meta.types.times import parse_rfc3339
-from quotaapi.quotaserver.reports import survey
+from quotaapi.quotaserver.prediction import survey
 from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
 from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot
 
@@ -134,13 +134,34 @@ async def test_a_credit_counts_at_once(trial: Trial) -> None:
     assert await hours_left(trial) == 45 + 24
 
 
+async def test_a_renewal_counts_at_once(trial: Trial) -> None:
+    await trial.edit_quota("total", budget={"metrics": {"cost": "100"}, "period": "Month", "whenSpent": "Expire"})
+    renewal = parse_rfc3339("2026-02-01T00:00:00Z")
+
+    async def runs_out() -> datetime:
+        (row,) = (await trial.report(trial.world.usage(f"namespace={PROJECT}", quota="garden-trial/total")))["rows"]
+        return parse_rfc3339(row["appliedQuota"]["status"]["budget"]["metrics"]["cost"]["prediction"]["exhaustionTime"])
+
+    trial.world.now = renewal - timedelta(seconds=1)
+    assert await runs_out() == trial.world.now
+
+    trial.world.now = renewal
+
+    assert await runs_out() == renewal + 50 * HOUR
+
+
 @pytest.mark.parametrize(("when_spent", "projects"), [("Expire", [PROJECT, "other"]), ("Deny", [])])
-async def test_the_alerts_get_each_bindings_predictions(trial: Trial, when_spent: str, projects: list[str]) -> None:
+async def test_the_alerts_get_each_clusters_prediction(trial: Trial, when_spent: str, projects: list[str]) -> None:
     await set_budget(trial, 100, when_spent)
 
     async with surveying(trial):
         found = trial.world.registry.sources.survey
 
-    deadline = (trial.world.now + (50 + 24) * HOUR).timestamp()
-    assert found.predicted == {object_key("crosssecretbindings", name, "binding"): [deadline] for name in projects}
+    assert {key: (end.time, binding) for key, (end, binding) in found.deletions.items()} == {
+        object_key("shoots", name, "shoot"): (
+            trial.world.now + (50 + 24) * HOUR,
+            object_key("crosssecretbindings", name, "binding"),
+        )
+        for name in projects
+    }
     assert found.object_count == 2 + len(projects)  # It reads both bindings, but only the Shoots under a budget.

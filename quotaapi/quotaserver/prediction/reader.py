@@ -1,4 +1,4 @@
-"""Reads the Shoots and budgets that `prediction.py` needs from the watch cache."""
+"""Reads the Shoots and budgets that `future.py` needs from the watch cache."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
@@ -22,10 +22,10 @@ from apis.meta.types.units import ZERO, to_nano_millis
 from apis.meta.unstructured import text_at
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.pacing import pause
-from quotaapi.quotaserver.reports.prediction import End, RunningBudget, RunningShoot
-from quotaapi.quotaserver.reports.remembered import fingerprint_of
-from quotaapi.quotaserver.reports.sources import ReportSources
-from quotaapi.quotaserver.reports.stored_dates import StoredDates, stored_dates
+from quotaapi.quotaserver.prediction.future import End, RunningBudget, RunningShoot
+from quotaapi.quotaserver.prediction.sources import PredictionSources
+from quotaapi.quotaserver.prediction.stored_dates import StoredDates, stored_dates
+from quotaapi.quotaserver.remembered import fingerprint_of
 
 _STORED_DATES_BYTES: Final = 800
 
@@ -33,14 +33,16 @@ _STORED_DATES_BYTES: Final = 800
 class PredictionReader:
     """Reads for one report or one survey. It looks at each binding only once.
 
-    `object_count` is the number of bindings, Shoots and claims inside them that it has read.
+    `object_count` is the number of bindings, Shoots and claims inside them that it has read. With `only_expire`, it
+    leaves out the budgets that delete no Shoot.
     """
 
-    def __init__(self, sources: ReportSources, now: datetime) -> None:
+    def __init__(self, sources: PredictionSources, now: datetime, *, only_expire: bool = False) -> None:
         self.object_count = 0
+        self._only_expire = only_expire
         self._sources = sources
         self._now = now
-        self._expiring: dict[str, Sequence[Record]] = {}
+        self._predicted: dict[str, Sequence[Record]] = {}
         self._wanted: dict[str, frozenset[str]] = {}
 
     def stored(self, record: Record) -> StoredDates:
@@ -56,27 +58,24 @@ class PredictionReader:
         """Returns an object's end without any prediction."""
         return stored.end(self._now, self._quota)
 
-    def expiring_quotas(self, binding_key: str) -> Sequence[Record]:
-        """Returns the quotas whose budgets can delete a binding's Shoots."""
-        if binding_key not in self._expiring:
+    def predicted_quotas(self, binding_key: str) -> Sequence[Record]:
+        """Returns the quotas of a binding whose budgets are predicted."""
+        if binding_key not in self._predicted:
             self.object_count += 1
-            budgets = ((record, self._sources.views.quota(record).budget) for record in self._quotas(binding_key))
-            self._expiring[binding_key] = [
-                record for record, budget in budgets if budget and budget.when_spent is WhenSpent.EXPIRE
-            ]
-        return self._expiring[binding_key]
+            self._predicted[binding_key] = list(filter(self._is_predicted, self._quotas(binding_key)))
+        return self._predicted[binding_key]
 
-    def expiring_quotas_of(self, shoots: Iterable[RunningShoot]) -> Collection[Record]:
-        """Returns each quota whose budget can delete one of the Shoots."""
+    def predicted_quotas_of(self, shoots: Iterable[RunningShoot]) -> Collection[Record]:
+        """Returns each quota with a predicted budget that one of the Shoots spends."""
         bindings = dict.fromkeys(shoot.binding_key for shoot in shoots)
-        return {quota.key: quota for binding in bindings for quota in self.expiring_quotas(binding)}.values()
+        return {quota.key: quota for binding in bindings for quota in self.predicted_quotas(binding)}.values()
 
     def with_budgets(
         self, shoots: Iterable[RunningShoot], by_quota: Mapping[str, Sequence[RunningBudget]]
     ) -> Iterator[tuple[RunningShoot, Sequence[RunningBudget]]]:
         """Yields each Shoot with its own budgets among those in `by_quota`, which has them by their quota's key."""
         for shoot in shoots:
-            quotas = self.expiring_quotas(shoot.binding_key)
+            quotas = self.predicted_quotas(shoot.binding_key)
             yield shoot, [budget for quota in quotas for budget in by_quota.get(quota.key, ())]
 
     async def shoots(self, namespace: str) -> list[RunningShoot]:
@@ -119,6 +118,7 @@ class PredictionReader:
                 at=current.at,
                 spent=current.spent(view.budget.period, limit.metric),
                 rate=current.rate.get(limit.metric, ZERO),
+                deletes=view.budget.when_spent is WhenSpent.EXPIRE,
             )
             for limit in view.budget.limits
         ]
@@ -138,10 +138,16 @@ class PredictionReader:
     def _entries(self, binding_key: str) -> frozenset[str]:
         """Returns the entries of a charge that matter under a binding. Decoding the others would take longer."""
         if binding_key not in self._wanted:
-            budgets = (self._sources.views.quota(quota).budget for quota in self.expiring_quotas(binding_key))
+            budgets = (self._sources.views.quota(quota).budget for quota in self.predicted_quotas(binding_key))
             metrics = {COST, *(limit.metric for budget in budgets if budget for limit in budget.limits)}
             self._wanted[binding_key] = frozenset(sign + metric for metric in metrics for sign in ("", "+", "-"))
         return self._wanted[binding_key]
+
+    def _is_predicted(self, quota: Record) -> bool:
+        view = self._sources.views.quota(quota)
+        if self._only_expire:
+            return view.budget is not None and view.budget.when_spent is WhenSpent.EXPIRE
+        return view.has_prediction([SHOOT.plural])
 
     def _quotas(self, binding_key: str) -> Iterator[Record]:
         read = self._sources.reader.by_key

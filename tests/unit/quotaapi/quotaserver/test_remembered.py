@@ -8,8 +8,8 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Put, Transaction
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.units import NanoHours
+from quotaapi.quotaserver.remembered import Remembered, fingerprint_of
 from quotaapi.quotaserver.reports.bill import closed_days
-from quotaapi.quotaserver.reports.remembered import Remembered, fingerprint_of
 from tests.helpers.in_process.world import World, costs
 
 

@@ -1,4 +1,4 @@
-"""Predicts when budgets with `whenSpent: Expire` will delete Shoots, if nothing new starts.
+"""Predicts when budgets run out, and when those with `whenSpent: Expire` will delete Shoots.
 
 Budgets and Shoots depend on each other. A budget lasts longer once a Shoot has ended, and a Shoot ends sooner once any
 of its budgets is spent. So `predict` goes through the future in the order of time, as the controllers will. Each event
@@ -18,6 +18,7 @@ from admission.quota.model.spending import millis_of, moment_of
 from admission.quota.model.usage import Usage
 from admission.shoots.dates import renews_before
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.quotas.budget_use import RunsOut
 from apis.garden.v1beta1.quotas.period import Period
 from apis.garden.v1beta1.reports.usagereport import EndReason
 from apis.meta.types.units import ZERO, NanoMillis, Nanos, spent_during
@@ -35,6 +36,13 @@ class End(NamedTuple):
     time: datetime
     reason: EndReason
     quota: QuotaRef | None = None
+
+
+class Deletion(NamedTuple):
+    """The end of a Shoot, with the binding that says who hears of it."""
+
+    end: End
+    binding_key: str
 
 
 class Deadline(NamedTuple):
@@ -83,7 +91,8 @@ class RunningShoot:
 class RunningBudget:
     """One metric of one ledger's budget, of which `spent` had been spent at the time `at`.
 
-    `grants` has each further amount, with the time at which it ends. `predict` fills in `deadlines`.
+    `grants` has each further amount, with the time at which it ends. `predict` fills in `runs_out`, if that
+    happens before the budget renews, and the `deadlines` of a budget that `deletes` Shoots.
     """
 
     quota: QuotaRef
@@ -94,12 +103,19 @@ class RunningBudget:
     at: int
     spent: NanoMillis
     rate: Nanos
+    deletes: bool
+    runs_out: datetime | None = None
     deadlines: list[Deadline] = field(default_factory=list)
     _renewals: int = 0
     _renews_at: int = field(init=False)
 
     def __post_init__(self) -> None:
         self._renews_at = self._next_renewal()
+
+    @property
+    def may_run_out(self) -> bool:
+        """Whether it is still open when the budget runs out in its current period."""
+        return self.runs_out is None and self._renewals == 0
 
     def slow_down(self, at: int, by: Usage) -> None:
         """Takes the hourly spending of a Shoot that ends from the rate."""
@@ -118,7 +134,9 @@ class RunningBudget:
         grants = [(amount, ends) for amount, ends in self.grants if ends is None or ends > self.at]
         left = sum((amount for amount, _ in grants), self.amount) - self.spent
         if left <= 0:
-            return self._set_deadline(grace), renews_at
+            if self.may_run_out:
+                self.runs_out = moment_of(self.at)
+            return self._set_deadline(grace) if self.deletes else None, renews_at
         runs_out = self.at - (-left // self.rate) if self.rate else _NEVER
         again = min((runs_out, *(ends for _, ends in grants if ends is not None)))
         return None, again if again < self._renews_at else renews_at
@@ -141,6 +159,11 @@ class RunningBudget:
             return None
         self.deadlines.append(Deadline(time, self.quota, self.metric, self._renewals > 0))
         return self.deadlines[-1]
+
+
+def runs_out_of(budgets: Iterable[RunningBudget]) -> RunsOut:
+    """Returns when each metric of a ledger's budget runs out, after `predict`."""
+    return {budget.metric: budget.runs_out for budget in budgets}
 
 
 async def predict(
@@ -177,11 +200,11 @@ class _Future:
             self._shoots.setdefault(budget, set()).add(shoot)
 
     async def run(self) -> None:
-        while self._events and self._budgets:
+        while self._events:
             at, _, subject = heappop(self._events)
             if isinstance(subject, RunningShoot):
                 self._end(subject, at)
-            elif self._shoots[subject]:
+            elif subject.may_run_out or (subject.deletes and self._shoots[subject]):
                 await self._check(subject, at)
             await pause()
 

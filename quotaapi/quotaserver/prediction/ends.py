@@ -1,0 +1,122 @@
+"""Answers one request's questions about the future. It only reads the watch cache.
+
+A namespace's own budgets are predicted for each request, and the totals are taken from the survey.
+"""
+
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from typing import NamedTuple
+
+from apis.garden.storage_keys import split_object_key
+from apis.garden.v1beta1.gardener.shoot import SHOOT
+from apis.garden.v1beta1.quotas.budget_use import RunsOut, with_prediction
+from apis.meta.storage.record import Record
+from apis.meta.unstructured import own_namespace
+from apis.meta.values import Object
+from quotaapi.apiserver.pacing import pause
+from quotaapi.quotaserver.prediction.future import Deadline, End, RunningShoot, predict, runs_out_of
+from quotaapi.quotaserver.prediction.reader import PredictionReader
+from quotaapi.quotaserver.prediction.sources import PredictionSources, ledger_of
+from quotaapi.quotaserver.prediction.survey import survey_unless_known
+
+
+class _Total(NamedTuple):
+    deadlines: Sequence[Deadline]
+    runs_out: RunsOut
+
+
+class _Predictor:
+    def __init__(self, sources: PredictionSources, now: datetime, *, only_expire: bool) -> None:
+        self.reader = PredictionReader(sources, now, only_expire=only_expire)
+        self._sources = sources
+        self._now = now
+        self._totals: dict[str, _Total] = {}
+        self._has_surveyed = False
+
+    async def namespace(self, namespace: str) -> tuple[Sequence[RunningShoot], Mapping[str, RunsOut]]:
+        """Returns a namespace's Shoots, and when each of its shares runs out, by the quota's key."""
+        shoots = await self.reader.shoots(namespace)
+        shares = {}
+        deadlines = {}
+        for quota in self.reader.predicted_quotas_of(shoots):
+            if self._sources.views.quota(quota).scope.has_total:
+                deadlines[quota.key] = (await self.total(quota)).deadlines
+            else:
+                shares[quota.key] = self.reader.budgets(quota, namespace)
+        for shoot in shoots:
+            for quota in self.reader.predicted_quotas(shoot.binding_key):
+                for deadline in deadlines.get(quota.key, ()):
+                    shoot.shorten(deadline)
+            await pause()
+        if shares:
+            await predict(self.reader.with_budgets(shoots, shares), self._now, self._sources.lifetime_grace)
+        return shoots, {key: runs_out_of(budgets) for key, budgets in shares.items()}
+
+    async def total(self, quota: Record) -> _Total:
+        if quota.key not in self._totals:
+            # A survey covers all totals. In a small program, each of them would otherwise get one of its own.
+            self._has_surveyed = self._has_surveyed or await survey_unless_known(self._sources, quota, self._now)
+            survey = self._sources.survey
+            ledger = ledger_of(self._sources.views.quota(quota), "")
+            self._totals[quota.key] = _Total(survey.deadlines.get(quota.key, ()), survey.runs_out.get(ledger, {}))
+        return self._totals[quota.key]
+
+
+class Ends:
+    """Says when objects will be deleted, and why. Its coroutines raise Unavailable.
+
+    That is their stored expiration, unless a budget with `whenSpent: Expire` deletes a Shoot before then.
+    """
+
+    def __init__(self, sources: PredictionSources, now: datetime) -> None:
+        self._predictor = _Predictor(sources, now, only_expire=True)
+        self._reader = self._predictor.reader
+        self._by_namespace: dict[str, Mapping[str, End | None]] = {}
+
+    def is_terminating(self, record: Record) -> bool:
+        """Reports whether a Shoot or a claim is being deleted, without decoding it again."""
+        return self._reader.stored(record).is_terminating
+
+    async def of(self, record: Record) -> End | None:
+        """Returns the end of a Shoot or a claim, or None if it has none."""
+        stored = self._reader.stored(record)
+        if stored.binding_key and self._reader.predicted_quotas(stored.binding_key):
+            _, namespace, _ = split_object_key(record.key)
+            if namespace not in self._by_namespace:
+                self._by_namespace[namespace] = {shoot.key: shoot.end for shoot in await self.shoots(namespace)}
+            # The namespace isn't read at the same moment as the record, so it may lack this Shoot.
+            if record.key in self._by_namespace[namespace]:
+                return self._by_namespace[namespace][record.key]
+        return self._reader.stored_end(stored)
+
+    async def shoots(self, namespace: str) -> Sequence[RunningShoot]:
+        """Returns a namespace's Shoots, each with its end and with what it spends until then."""
+        shoots, _ = await self._predictor.namespace(namespace)
+        return shoots
+
+
+class BudgetEnds:
+    """Says when the budgets that Shoots spend will run out."""
+
+    def __init__(self, sources: PredictionSources, now: datetime) -> None:
+        self._views = sources.views
+        self._predictor = _Predictor(sources, now, only_expire=False)
+        self._by_namespace: dict[str, Mapping[str, RunsOut]] = {}
+
+    async def added_to(self, obj: Object, quota: Record) -> Object:
+        """Returns a Quota or one of its AppliedQuotas with the budget's `prediction`, if any. Raises Unavailable."""
+        status = obj.get("status", {})
+        if "budget" in status and (runs_out := await self._runs_out(obj, quota)):
+            return obj | {"status": status | {"budget": with_prediction(status["budget"], runs_out)}}
+        return obj
+
+    async def _runs_out(self, obj: Object, quota: Record) -> RunsOut:
+        view = self._views.quota(quota)
+        if view.scope.has_total:
+            is_predicted = view.has_prediction(quota.header.charge or ())
+            return (await self._predictor.total(quota)).runs_out if is_predicted else {}
+        if not obj["status"].get(SHOOT.plural):
+            return {}
+        if (namespace := own_namespace(obj)) not in self._by_namespace:
+            _, self._by_namespace[namespace] = await self._predictor.namespace(namespace)
+        return self._by_namespace[namespace].get(quota.key, {})
