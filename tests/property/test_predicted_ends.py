@@ -275,7 +275,11 @@ async def check_budgets(trial: Trial, program: Program) -> None:
     now = millis(trial.world.now)
     listing = trial.world.registry.served["appliedquotas"].list("", list_query(APPLIED_QUOTA, ""))
     found = {
-        (applied["metadata"]["namespace"], applied["spec"]["quotaRef"]["name"], metric): entry["prediction"]
+        (applied["metadata"]["namespace"], applied["spec"]["quotaRef"]["name"], metric): {
+            # A spent total has the time of the survey.
+            field: max(time, text(now))
+            for field, time in entry["prediction"].items()
+        }
         for applied in (record.object() for record in (await trial.report(listing)).records)
         for metric, entry in applied["status"].get("budget", {}).get("metrics", {}).items()
         if "prediction" in entry

@@ -92,6 +92,10 @@ async def test_computed_kinds_tables_and_metrics_are_as_of_now_without_a_write(
     cost = {"state": "BelowThreshold", "hard": "25.00", "spent": "2.50", "running": "0.25"}
     memory = {"state": "BelowThreshold", "hard": "102400Gi", "spent": "80Gi", "running": "8Gi"}
     assert status["percent"] == 10
+    predictions = {name: entry.pop("prediction", None) for name, entry in status["budget"]["metrics"].items()}
+    is_predicted = scope == "project"
+    expected = {"cost": {"exhaustionTime": runs_out}, "memory": {}}
+    assert predictions == (expected if is_predicted else dict.fromkeys(expected))
     assert status["budget"] == {
         "observedTime": format_rfc3339(clock.now),
         "period": "Month",
@@ -100,9 +104,10 @@ async def test_computed_kinds_tables_and_metrics_are_as_of_now_without_a_write(
     }
     doubled = {"running": "0.50", "exhaustionTime": format_rfc3339(start + 55 * HOUR)}
     assert (await review(api, 2))["quotas"][0]["budget"]["metrics"]["cost"] == cost | doubled
-    cell = f"cost: 2.50/25.00 (runs out {runs_out[:10]}), memory: 80Gi/102400Gi hours"
-    assert await budget_cell(api, f"{kind[0].lower()}s") == cell
-    assert await budget_cell(api, "appliedquotas") == cell
+    cell = "cost: 2.50/25.00{}, memory: 80Gi/102400Gi hours".format
+    note = f" (runs out {runs_out[:10]}{'' if is_predicted else ' at the current rate'})"
+    assert await budget_cell(api, f"{kind[0].lower()}s") == cell("" if is_predicted else note)
+    assert await budget_cell(api, "appliedquotas") == cell(note)
     lines = server.request("GET", "/metrics").text.splitlines()
     [spent] = [x for x in lines if x.startswith("quotaapi_quota_budget_spent{") and "cost" in x]
     assert spent.endswith(" 2.5")
@@ -110,14 +115,19 @@ async def test_computed_kinds_tables_and_metrics_are_as_of_now_without_a_write(
     assert (await api.get(*kind)).body["status"] == stored["status"]
 
 
-async def test_an_increase_is_warned_of_and_a_review_tells_of_a_spent_budget(api: Api, clock: SetClock) -> None:
+@pytest.mark.parametrize("scope", ["project", "secret"])
+async def test_an_increase_is_warned_of_and_a_review_tells_of_a_spent_budget(
+    api: Api, clock: SetClock, scope: str
+) -> None:
     start = clock.now
-    await prepare(api, cpu="100")
+    await prepare(api, scope, cpu="100")
     clock.set(start + 40 * HOUR)
 
     assert (await api.create(a_shoot("empty", 0))).warnings == ()
     [warning] = (await api.create(a_shoot("second", 1))).warnings
-    assert mentions(warning, "cpu budget", "80 of 100", "80%", format_rfc3339(start + 45 * HOUR))
+    assert mentions(warning, "cpu budget", "80 of 100", "80%")
+    # A share's date is the predicted one, which admission doesn't know.
+    assert (f"{format_rfc3339(start + 45 * HOUR)} at the current rate" in warning) == (scope == "secret")
 
     clock.set(start + 46 * HOUR)
     refused = await review(api, 5)

@@ -13,6 +13,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+import yaml
 
 from apis.meta.encoding.codec import decode_json
 from quotaapi.cli.kubectl_quota import main
@@ -63,6 +64,14 @@ def run_session(name: str, server: ServerProcess, home: Path, page: str = PAGE) 
         pattern = re.escape(shown.rstrip()).replace("…", "(?s:.*)")
         assert re.fullmatch(pattern, printed.rstrip()), printed
         assert bool(done.returncode) == shown.startswith("Error"), printed
+
+
+def test_the_quota_that_deletes_clusters_is_the_trials_share_with_a_budget() -> None:
+    _, share = yaml.safe_load_all(example("docs/gardener/accounts.md", "quotas"))
+    quota = yaml.safe_load(example(PAGE, "expire"))
+
+    assert quota["spec"].pop("budget") == {"metrics": {"cost": "300"}, "period": "Once", "whenSpent": "Expire"}
+    assert quota == share
 
 
 @pytest.mark.parametrize(("name", "file"), [("prices", "1-prices"), ("quota", "2-quota")])

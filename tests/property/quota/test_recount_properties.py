@@ -13,7 +13,7 @@ from admission.quota.ledgers.balances import Balances
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.recount import Recount
 from admission.quota.write_rules.repair_change import LedgerDiscrepancy, LedgerRepair
-from apis.meta.storage.record import Header, Record
+from apis.meta.storage.record import Header, Record, encode_body
 from apis.meta.storage.transaction import Put
 from quotaapi.cli.verify.verifier import Verifier
 from tests.helpers.in_process.quota_simulator import QuotaSimulator
@@ -112,6 +112,19 @@ def test_a_recount_finds_drift_exactly_where_the_verifier_finds_violations(
     found = recount(simulator)
 
     assert any(finding.drift for finding in found) == (not is_exact(simulator))
+
+
+def test_a_condition_that_another_release_worded_is_repaired_but_is_no_drift() -> None:
+    simulator = a_simulator([(NAMESPACES[0], False, 90)])
+    key = "garden.sapcloud.io/quotas/garden-trial/s"
+    quota = simulator.records[key].object()
+    quota["status"]["conditions"][0]["message"] += ", in other words"
+    simulator.records[key] = replace(simulator.records[key], body=encode_body(quota))
+
+    (finding,) = recount(simulator)
+    repair(simulator, finding)
+
+    assert (finding.drift, recount(simulator)) == (False, [])
 
 
 @given(SHOOTS, FAULTS)

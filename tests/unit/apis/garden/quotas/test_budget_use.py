@@ -36,12 +36,12 @@ def test_amounts_are_decimal_and_only_what_is_spent_is_rounded(metric: str, give
 @pytest.mark.parametrize(
     ("now", "shown"),
     [
-        ("2026-11-01T00:00", "gpu: 400/500 hours (runs out 2026-11-22)"),
-        ("2026-11-20T12:15", "gpu: 424.5/500 hours (runs out 2026-11-22)"),
+        ("2026-11-01T00:00", "gpu: 400/500 hours (runs out 2026-11-22 at the current rate)"),
+        ("2026-11-20T12:15", "gpu: 424.5/500 hours (runs out 2026-11-22 at the current rate)"),
         ("2026-11-22T02:00", "gpu: 500/500 hours (spent)"),
         ("2026-11-23T00:00", "gpu: 544/500 hours (overdrawn)"),
-        ("2026-12-01T00:00", "gpu: 0/500 hours (runs out 2026-12-11)"),
-        ("2027-03-02T00:00", "gpu: 48/500 hours (runs out 2027-03-11)"),
+        ("2026-12-01T00:00", "gpu: 0/500 hours (runs out 2026-12-11 at the current rate)"),
+        ("2027-03-02T00:00", "gpu: 48/500 hours (runs out 2027-03-11 at the current rate)"),
     ],
 )
 def test_a_table_shows_a_budget_as_of_now_and_not_of_the_last_write(now: str, shown: str) -> None:
