@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 import pytest_asyncio
+from kubernetes.client import ApiException, CustomObjectsApi
 from kubernetes.dynamic.exceptions import ConflictError, ForbiddenError, NotFoundError, UnprocessibleEntityError
 
 from apis.meta.encoding.codec import decode_json
@@ -133,6 +134,15 @@ def test_error_responses_raise_the_clients_exceptions(dynamic, quotas, namespace
         quotas.create(body=a_quota(namespace=namespace, scope="galaxy"))
 
     assert "exceeded quota: total" in str(forbidden.value.body)
+
+
+def test_a_delete_with_an_empty_name_deletes_nothing(server: ServerProcess, quotas, namespace) -> None:
+    quotas.create(a_quota(namespace=namespace))
+
+    with api_client(server) as client, pytest.raises(ApiException) as refused:
+        CustomObjectsApi(client).delete_namespaced_custom_object(*API_VERSION.split("/"), namespace, "quotas", name="")
+
+    assert (refused.value.status, len(quotas.get(namespace=namespace).items)) == (400, 1)
 
 
 def test_a_watch_delivers_each_event_once(quotas, namespace) -> None:
