@@ -1,6 +1,7 @@
 """Finds the limits and budgets that an API request would exceed, and builds the error that refuses it."""
 
 from collections.abc import Mapping, Sequence
+from itertools import islice
 
 from admission.attributes import Attributes
 from admission.quota.model.spending import SECOND, Spending, moment_of
@@ -100,9 +101,9 @@ def refusal(
     causes = [shortage.cause() for shortage in sorted(shortages, key=lambda found: found.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
     if defaulted:
-        described = dict(zip(defaulted, field_errors.describe_defaults(defaulted), strict=False))
-        causes += [errors.Cause(OBJECTION, path, text) for path, text in described.items()]
-        objections = [*objections, *described.values()]
+        for path, by in islice(defaulted.items(), field_errors.MAX_DESCRIBED_DEFAULTS):
+            causes += [errors.Cause(OBJECTION, path, text) for text in field_errors.describe_defaults({path: by})]
+        objections = [*objections, *field_errors.describe_defaults(defaulted)]
     if claim_bound:
         causes.append(errors.Cause(OBJECTION, CLAIM_COUNT, claim_bound))
         objections = [*objections, claim_bound]

@@ -34,7 +34,6 @@ _SYSTEM = (
 )
 """Fields that a client cannot set on a new object."""
 
-_IMMUTABLE = "field is immutable"
 
 SUFFIX_LENGTH = 5
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
@@ -160,7 +159,7 @@ def update_errors(new: Metadata, old: Metadata) -> list[FieldError]:
             )
             found.append(error)
     found += [
-        field_errors.invalid(f"metadata.{key}", new.get(key), _IMMUTABLE)
+        field_errors.immutable(f"metadata.{key}", new.get(key))
         for key in ("name", "uid", "deletionTimestamp", "deletionGracePeriodSeconds")
         if new.get(key) != old.get(key)
     ]

@@ -65,8 +65,6 @@ def user(server: ServerProcess, saved: Object, tmp_path: Path) -> Workplace:
     [
         "apply -f saved.yaml",
         "apply --force -f saved.yaml",
-        "apply -f outdated.yaml",
-        "apply --force -f outdated.yaml",
         "apply --server-side --force-conflicts -f saved.yaml",
         "replace -f saved.yaml",
         "patch shoot shoot --patch-file saved.yaml",
@@ -82,7 +80,37 @@ def test_a_date_that_has_passed_is_refused(server: ServerProcess, saved: Object,
     assert path_of(EXPIRATION) in told
 
 
-@pytest.mark.parametrize("date", [format_rfc3339(EXTENDED + timedelta(days=1)), "no date", None])
+@pytest.mark.parametrize("flags", ["", "--force"])
+@pytest.mark.parametrize("date", [OLD_DATE, format_rfc3339(EXTENDED - timedelta(days=1))])
+def test_an_outdated_copy_is_refused(server: ServerProcess, saved: Object, user: Workplace, date, flags) -> None:
+    user.write("copy.yaml", saved | {"metadata": saved["metadata"] | {"annotations": {EXPIRATION: date}}})
+
+    told = user.run(f"kubectl apply {flags} -f copy.yaml", status=1)
+
+    shoot = server.request("GET", SHOOT).json()
+    assert (shoot["metadata"]["uid"], ShootDates.of(shoot).expires) == (saved["metadata"]["uid"], EXTENDED)
+    assert mentions(told, "Forbidden", "metadata.resourceVersion")
+
+
+def test_a_copy_that_was_current_is_refused_the_second_time(server: ServerProcess, user: Workplace) -> None:
+    path = "namespaces/garden-dev/shoots/twice"
+    have(server.request, a_shoot("twice"))
+    copy = server.request("GET", path).json()
+    del copy["metadata"]["managedFields"]
+    user.write("copy.yaml", copy)
+    user.run("kubectl apply -f copy.yaml")
+    version = {"resourceVersion": copy["metadata"]["resourceVersion"]}
+    user.write("controller.yaml", {"metadata": version | {"finalizers": ["gardener"]}, "status": {"seed": "east"}})
+
+    assert "Forbidden" in user.run("kubectl apply --force -f copy.yaml", status=1)
+
+    assert server.request("GET", path).json()["metadata"]["uid"] == copy["metadata"]["uid"]
+    for flags in ("", "--subresource=status"):
+        patch = f"kubectl -n garden-dev patch shoot twice {flags} --type=merge --patch-file controller.yaml"
+        assert "Conflict" in user.run(patch, status=1)
+
+
+@pytest.mark.parametrize("date", [OLD_DATE, format_rfc3339(EXTENDED + timedelta(days=1)), "no date", None])
 def test_any_other_outdated_patch_is_a_conflict(saved: Object, user: Workplace, date: str | None) -> None:
     metadata = {"resourceVersion": saved["metadata"]["resourceVersion"], "annotations": {EXPIRATION: date}}
     user.write("patch.yaml", {"metadata": metadata})

@@ -56,7 +56,7 @@ def test_a_cluster_stays_on_its_provider() -> None:
     [fault] = faults(moved, a_shoot())
 
     assert fault.startswith("spec.cloud.gcp: Forbidden")
-    assert mentions(fault, "aws", "immutable")
+    assert mentions(fault, "aws", "can't be changed")
 
 
 @pytest.mark.parametrize(
