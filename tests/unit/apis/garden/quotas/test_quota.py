@@ -255,3 +255,15 @@ def test_a_valid_name_that_differs_from_a_built_in_metric_only_in_case_gets_a_wa
     [warning] = quota_warnings(a_quota(metrics={"requests.nvidia.com/GPU": "1", "example.com/CAD": "1"}), None)
 
     assert '"requests.nvidia.com/gpu"' in warning
+
+
+@pytest.mark.parametrize(
+    ("address", "warns"),
+    [("mailto:red@example.com", True), ("red@example.com.", True), ("Red@Example.com", False), ("", False)],
+)
+def test_a_new_notify_that_is_no_plain_address_gets_a_warning(address: str, warns: bool) -> None:
+    quota = a_quota(metrics={"cpu": "4"})
+    quota["spec"] |= {"notify": address, "contact": "Ada Lovelace"}
+
+    assert [warning.partition(":")[0] for warning in QUOTA.warnings(quota, None)] == ["spec.notify"] * warns
+    assert QUOTA.warnings(quota, quota) == []
