@@ -1,5 +1,6 @@
 """Sends requests to the quota API.
 
-`calls` and `reads` describe requests, and `corrections` creates Corrections. `error_messages` explains failures,
-`team_roles` names the roles that a user lacks, and `hub` finds out where a member's quotas are.
+`calls` and `reads` describe requests, `corrections` creates Corrections, and `extensions` postpones expirations.
+`error_messages` explains failures, `team_roles` names the roles that a user lacks, and `hub` finds out where a
+member's quotas are.
 """

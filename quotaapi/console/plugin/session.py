@@ -13,7 +13,7 @@ from quotaapi.console.client.calls import call, if_readable, path_of
 from quotaapi.console.client.reads import Listing, Read, list_read
 from quotaapi.console.client.team_roles import is_allowed
 from quotaapi.console.plugin.output.view import note
-from quotaapi.kube.api_client import MERGE_PATCH, KubeClient
+from quotaapi.kube.api_client import KubeClient
 from quotaapi.kube.errors import NotFound
 from quotaapi.kube.kube_api import KubeResponse
 from quotaapi.kube.kubeconfig import Kubeconfig, Overrides
@@ -95,10 +95,6 @@ class Session:
         """Returns the server's warnings about a decision, from a dry run. Raises KubeError if it would be refused."""
         trial = await self.call("PUT", self._approval(name), decision, query={"dryRun": "All"})
         return trial.warnings
-
-    async def patch(self, plural: str, name: str, patch: Object) -> Object:
-        path = path_of(plural, self.namespace, name)
-        return await self.request("PATCH", path, patch, content_type=MERGE_PATCH)
 
     async def may_list_all(self, plural: str) -> bool:
         """Reports whether the user is known to have permission to list a resource in all namespaces."""
