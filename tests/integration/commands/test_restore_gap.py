@@ -1,6 +1,7 @@
 """The bill lists the time that a restore or an import has lost, even without a meter."""
 
 import asyncio
+from argparse import Namespace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
@@ -8,6 +9,7 @@ import pytest
 
 from apis.meta.types.times import format_rfc3339
 from quotaapi.__main__ import main
+from quotaapi.cli.etcd_flags import etcd_client
 from tests.helpers.etcd.filling import call, set_alarm
 from tests.helpers.etcd.process import EtcdProcess
 from tests.helpers.etcd.snapshots import restore_snapshot, save_snapshot
@@ -135,3 +137,29 @@ def test_bills_list_the_gap_while_etcd_cannot_store_it(
     clock.set(later + timedelta(hours=1))
     with clock.server(tmp_path / "data", url) as server:
         assert gaps(server) == [longer_gap]
+
+
+async def probe(data_dir: Path) -> None:
+    """Lengthens the log of an embedded etcd without a new revision, as health checks do."""
+    async with etcd_client(Namespace(data_dir=data_dir, etcd_servers=())) as client:
+        for _ in range(100):
+            await client.read("/maintenance/alarm", b'{"action": "GET"}')
+
+
+def test_a_snapshot_from_just_after_a_restore_has_a_gap_too(tmp_path: Path, clock: SetClock) -> None:
+    first, second = (str(tmp_path / name) for name in ("first.db", "second.db"))
+    later = RESTORE + timedelta(hours=1)
+    with ServerProcess(tmp_path / "old", program=clock.program()) as server:
+        assert main(["backup", first, f"--data-dir={server.data_dir}"]) == 0
+    clock.set(RESTORE)
+    assert main(["restore", first, f"--data-dir={tmp_path / 'new'}"]) == 0
+    with ServerProcess(tmp_path / "new", program=clock.program()) as server:
+        gaps(server)
+        assert main(["backup", second, f"--data-dir={server.data_dir}"]) == 0
+    clock.set(later)
+    assert main(["restore", second, f"--data-dir={tmp_path / 'newest'}"]) == 0
+
+    asyncio.run(probe(tmp_path / "newest"))
+
+    with ServerProcess(tmp_path / "newest", program=clock.program()) as server:
+        assert [gap["endTime"] for gap in gaps(server)][-1:] == [format_rfc3339(later)]

@@ -125,6 +125,11 @@ class Members:
         get = ("etcdctl", "get", key, "--print-value-only")
         return [self.run(*get, ETCDCTL_ENDPOINTS=url).stdout.strip() for url in urls]
 
+    def cluster_ids(self) -> set[int]:
+        status = self.run("etcdctl", "endpoint", "status", "--write-out=json")
+        status.check_returncode()
+        return {member["Status"]["header"]["cluster_id"] for member in codec.decode_leniently(status.stdout)}
+
     def served_certificate(self, name: str) -> bytes:
         context = ssl.create_default_context(cafile=self.directory / "ca.crt")
         context.load_cert_chain(self.directory / "tls.crt", self.directory / "tls.key")
@@ -170,6 +175,7 @@ async def members(tmp_path: Path) -> AsyncIterator[Members]:
 
 async def test_a_member_without_its_volume_rejoins_also_after_a_renewal(members: Members) -> None:
     before = members.files
+    cluster_ids = members.cluster_ids()
     members.renew(datetime.now(UTC))
     assert before["tls.crt"] != members.files["tls.crt"] == members.served_certificate(NAMES[1])
     assert members.run("etcdctl", "get", "key", ETCDCTL_CERT="", ETCDCTL_KEY="").returncode != 0
@@ -180,6 +186,7 @@ async def test_a_member_without_its_volume_rejoins_also_after_a_renewal(members:
     await until(members.are_ready, seconds=90)
     assert members.values("key") == [b"first"] * 3
     assert len(members.run("etcdctl", "member", "list").stdout.splitlines()) == 3
+    assert members.cluster_ids() == cluster_ids, "the servers would take this for a restore"
 
 
 async def test_a_database_without_its_log_is_only_deleted_if_the_others_have_the_data(members: Members) -> None:
@@ -279,6 +286,7 @@ async def test_memory_levels_off_below_the_limit_also_after_a_restart(tmp_path: 
 
 async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_all(members) -> None:
     env = members.environment(NAMES[0])
+    (cluster_id,) = members.cluster_ids()
     snapshot = members.directory / "snapshot.db"
     options = {"servers": "ENDPOINTS", "cafile": "CACERT", "certfile": "CERT", "keyfile": "KEY"}
     flags = [f"--etcd-{flag}={env[f'ETCDCTL_{name}']}" for flag, name in options.items()]
@@ -304,6 +312,15 @@ async def test_two_lost_volumes_make_no_empty_cluster_and_a_snapshot_restores_al
     members.start(*NAMES)
     await until(members.are_ready, seconds=90)
     assert members.values("key") == [b"first"] * 3
+    (restored_id,) = members.cluster_ids()
+    assert restored_id != cluster_id, "the servers might not notice the restore"
+
+    # The members have new IDs too, and a member that has restarted serves no clients without a quorum.
+    members.stop(NAMES[0])
+    for name in NAMES[1:]:
+        members.lose_volume(name)
+    members.start(*NAMES)
+    assert [members.exit_code(name) for name in NAMES[1:]] == [1, 1]
 
 
 @pytest.mark.skipif(not ETCD.with_name("etcdutl").exists(), reason="needs the image's etcd")
