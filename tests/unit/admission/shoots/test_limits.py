@@ -119,7 +119,7 @@ def test_all_violations_of_all_ranges_are_reported_once_each() -> None:
     ]
 
 
-def test_a_violation_names_every_range_and_the_first_worker_that_it_is_about() -> None:
+def test_a_violation_names_every_range_and_every_worker_that_it_is_about() -> None:
     limits = ranges(
         a_range("b", {"type": "Worker", "max": {"cpu": "1"}}),
         a_range("a", {"type": "Worker", "max": {"cpu": "1"}}),
@@ -127,7 +127,7 @@ def test_a_violation_names_every_range_and_the_first_worker_that_it_is_about() -
     )
     small, large = (a_usage({"cpu": "1"}, {"cpu": cpu}) for cpu in ("1", "2"))
     [found] = violations(limits, of_workers(small, large, large)).values()
-    assert (found.worker, found.ranges) == (1, ["garden-dev/a", "garden-dev/b"])
+    assert (found.workers, found.ranges) == ({1, 2}, ["garden-dev/a", "garden-dev/b"])
 
 
 # What is checked again
@@ -201,7 +201,7 @@ def test_a_new_worker_is_judged_beside_one_that_is_too_large() -> None:
     second = usage("33", large, a_usage({}, {"cpu": "1"}))
     assert list(violations(limits, second, old, [0, None])) == ["maximum cpu usage per Shoot is 1, but limit is 33"]
     [found] = violations(limits, usage("32", large, large), old, [0, None]).values()
-    assert found.worker == 1
+    assert found.workers == {1}
 
 
 def test_workers_are_compared_by_name_or_as_renamed() -> None:
