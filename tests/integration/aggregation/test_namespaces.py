@@ -1,13 +1,15 @@
 """Checks against the namespaces and secrets of the cluster."""
 
+from functools import partial
 from typing import Any
 
 import pytest
 import requests
 
+from tests.helpers.clients.api import path_of
 from tests.helpers.facts import mentions
 from tests.helpers.network.pki import Pair
-from tests.helpers.objects.builders import a_binding, a_quota
+from tests.helpers.objects.builders import a_binding, a_profile, a_quota, a_shoot
 from tests.helpers.server.aggregated import Authorities, BehindCluster
 from tests.helpers.waiting import until
 
@@ -131,6 +133,40 @@ async def test_a_namespace_that_was_deleted_is_not_found(server, cluster, user, 
         pass
 
     assert status == 404
+
+
+async def test_a_terminating_shoot_loses_its_finalizer_after_its_namespace_is_gone(
+    server, cluster, authorities, namespace
+) -> None:
+    ask = partial(server.ask, pair=authorities.users.client("root", "system:masters"))
+    cluster.secrets.add((namespace, "account"))
+    quota = a_quota(name=namespace, namespace="garden", metrics={"cpu": "100"})
+    binding = a_binding(kind="PrivateSecretBinding", namespace=namespace, quotas=[namespace], quota_namespace="garden")
+    shoot = a_shoot(namespace=namespace, profile=namespace)
+    shoot["spec"]["cloud"]["secretBindingRef"]["kind"] = binding["kind"]
+    shoot["metadata"]["finalizers"] = ["gardener"]
+    for obj in (a_profile(name=namespace), quota, binding, shoot):
+        status, body = await ask(path_of(obj), method="POST", body=obj)
+        assert status == 201, body
+    path = f"{path_of(shoot)}/shoot"
+    await ask(path, method="DELETE")
+    cluster.remove_namespace(namespace)
+
+    async def is_namespace_gone() -> bool:
+        other = a_quota(namespace=namespace)
+        return bool((await ask(f"{path_of(other)}?dryRun=All", method="POST", body=other))[0] == 404)
+
+    await until(is_namespace_gone)
+    _, terminating = await ask(path)
+    terminating["status"] = {"lastOperation": {"progress": 100}}
+    status, terminating = await ask(f"{path}/status", method="PUT", body=terminating)
+    assert status == 200, terminating
+    terminating["metadata"]["finalizers"] = []
+
+    assert (await ask(path, method="PUT", body=terminating))[0] == 200
+
+    assert (await ask(path))[0] == 404
+    assert (await ask(f"{path_of(quota)}/{namespace}"))[1]["status"]["used"]["cpu"] == "0"
 
 
 async def test_the_leader_reports_objects_of_a_namespace_until_it_exists_again(

@@ -14,6 +14,7 @@ from tests.helpers.objects.admission_examples import (
     shoot_with,
     updating,
 )
+from tests.helpers.status_errors import raises_status
 
 
 async def test_a_missing_namespace_is_not_found(lookups: FakeLookups) -> None:
@@ -58,6 +59,12 @@ async def test_nothing_is_created_in_a_terminating_namespace(lookups: FakeLookup
 async def test_objects_of_a_terminating_namespace_can_be_updated(lookups: FakeLookups) -> None:
     lookups.phases[NAMESPACE] = NamespacePhase.TERMINATING
     await NamespaceLifecycle(lookups).validate(updating(shoot_with(), shoot_with()))
+
+
+async def test_a_shoot_that_is_not_terminating_needs_its_namespace(lookups: FakeLookups) -> None:
+    lookups.phases[NAMESPACE] = None
+    with raises_status(404, NAMESPACE):
+        await NamespaceLifecycle(lookups).validate(updating(shoot_with(), shoot_with()))
 
 
 async def test_objects_of_a_missing_namespace_can_be_deleted(lookups: FakeLookups) -> None:
