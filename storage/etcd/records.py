@@ -133,4 +133,4 @@ def _unreadable(key: str, mod_revision: int, value: bytes) -> UnreadableRecord:
         what = f"is stored in format {version!r}, which this server does not know"
     else:
         what = "is not a record of this server"
-    return UnreadableRecord(f"{key} at revision {mod_revision} {what}")
+    return UnreadableRecord(f"{key} at revision {mod_revision} {what}", key)

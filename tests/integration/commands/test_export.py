@@ -5,6 +5,7 @@ import gzip
 import os
 import subprocess
 import sys
+from base64 import b64encode
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import nullcontext
 from datetime import UTC, datetime
@@ -33,6 +34,7 @@ from storage.interface import Expired, RawPage, UnreadableRecord
 from tests.helpers.clients.api import Api
 from tests.helpers.documented import example
 from tests.helpers.etcd.backend import open_backend
+from tests.helpers.etcd.filling import call
 from tests.helpers.etcd.inspection import assert_exact, current_revision
 from tests.helpers.etcd.samples import dump_store, exported_records, read_answers, sample_folders
 from tests.helpers.etcd.stacks import etcd_stack
@@ -241,6 +243,22 @@ async def test_an_interrupted_import_is_unreadable_until_it_is_run_again(tmp_pat
     assert first.mod_revision <= interrupted_at, "the first record was written again"
     assert await run("export", tmp_path / "again.jsonl", own_etcd_url) == 0
     assert (tmp_path / "again.jsonl").read_bytes() == file.read_bytes()
+
+
+async def test_an_import_that_was_interrupted_before_it_compacted_can_be_verified(own_etcd_url: str, capsys) -> None:
+    verify = ["verify", "--history", "--etcd-servers", own_etcd_url]
+    async with open_backend([own_etcd_url]) as store:
+        with patch.object(type(store), "compact", side_effect=InterruptedError), pytest.raises(InterruptedError):
+            await bulk_load.load(store, read_records(BytesIO(SAMPLE.read_bytes())), "some data")
+
+        assert await asyncio.to_thread(main, verify) == 0, capsys.readouterr().err
+
+        await call(
+            own_etcd_url, "kv/put", {"key": b64encode(store.full_key(bulk_load.MARKER)).decode(), "value": "eA=="}
+        )
+
+    assert await asyncio.to_thread(main, verify) == 2
+    assert bulk_load.MARKER in capsys.readouterr().err
 
 
 async def test_a_backup_of_an_unfinished_import_replaces_nothing(tmp_path: Path, own_etcd_url: str, capsys) -> None:
