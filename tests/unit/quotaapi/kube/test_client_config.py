@@ -58,3 +58,13 @@ def test_describing_an_error_only_removes_the_credentials_of_a_url() -> None:
     error = ValueError("https://user:hunter2@idp.example.com/token: no account for alice@example.com")
 
     assert describe(error) == "ValueError: https://idp.example.com/token: no account for alice@example.com"
+
+
+async def test_a_quoted_tilde_is_not_expanded_as_in_kubectl(monkeypatch, tmp_path) -> None:
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.setenv("KUBECONFIG", os.pathsep.join(["~/a", "b"]))
+
+    client = await KubeClient.connect(default_kubeconfig(), time.monotonic)
+    await client.close()
+
+    assert client.server == "http://b"
