@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from base64 import urlsafe_b64decode
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
@@ -12,6 +13,7 @@ from uuid import uuid4
 import pytest
 import yaml
 
+from apis.meta.encoding import codec
 from tests.helpers.documented import example
 from tests.helpers.etcd.inspection import running_etcd
 from tests.helpers.facts import mentions
@@ -126,11 +128,13 @@ def test_the_guide_works_with_an_ip_address_if_kube_apiserver_routes_to_endpoint
         cluster.wait(lambda: is_namespace_gone(cluster, namespace))
 
 
-def test_the_guides_token_can_read_only_the_metrics(site: Site, tmp_path: Path) -> None:
+def test_the_guides_token_lasts_and_can_read_only_the_metrics(site: Site, tmp_path: Path) -> None:
     site.move_to(ADDRESS)
     site.cluster.shell('cd "$FOLDER"\n' + example(MONITORING, "registered-token"), FOLDER=str(tmp_path))
     job, _ = yaml.safe_load(example(MONITORING, "registered-jobs"))["scrape_configs"]
     token = (tmp_path / job["authorization"]["credentials_file"]).read_text().strip()
+    claims = codec.decode_leniently(urlsafe_b64decode(token.split(".")[1] + "=="))
+    assert "exp" not in claims, "managed clusters shorten a token that expires"
     server = (f"--server={job['scheme']}://127.0.0.1:{site.port}", "--insecure-skip-tls-verify", f"--token={token}")
     get = partial(site.cluster.kubectl, *server, "get", "--raw", config=Path(os.devnull), check=False)
 
