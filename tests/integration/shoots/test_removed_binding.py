@@ -13,7 +13,8 @@ from tests.helpers.waiting import until
 
 async def test_a_shoot_can_be_deleted_once_its_binding_is_back(tmp_path: Path, own_etcd_url: str) -> None:
     key = f"/store/{object_key('crosssecretbindings', 'garden-dev', 'binding')}"
-    with ServerProcess(tmp_path, etcd_servers=own_etcd_url, arguments=("--etcd-prefix", "/store")) as server:
+    arguments = ("--etcd-prefix", "/store", "--resync-interval", "200ms")
+    with ServerProcess(tmp_path, etcd_servers=own_etcd_url, arguments=arguments) as server:
         async with server.client() as session:
             api = Api(session)
             await api.have(a_profile(), a_quota(metrics={"cpu": "100"}), a_binding(quotas=["quota"]), a_shoot())
@@ -28,4 +29,8 @@ async def test_a_shoot_can_be_deleted_once_its_binding_is_back(tmp_path: Path, o
             await api.have(a_binding(quotas=["quota"]))
 
             assert (await api.delete("Shoot", "garden-dev", "shoot")).status == 200
-            assert (await api.used("garden-trial", "quota"))["cpu"] == "0"
+
+            async def is_released() -> bool:
+                return (await api.used("garden-trial", "quota"))["cpu"] == "0"
+
+            await until(is_released)

@@ -114,8 +114,8 @@ async def test_a_refusal_names_every_range_and_what_the_client_did_not_write(loo
     with pytest.raises(StatusError) as caught:
         await limited(lookups).validate(attributes)
     assert caught.value.message == (
-        'shoots.garden.sapcloud.io "demo" is forbidden: maximum machines usage per Worker is 2, '
-        "but limit is 5 (worker group bare; ShootLimitRanges garden-dev/a, garden-dev/b); "
+        'shoots.garden.sapcloud.io "demo" is forbidden: worker group bare: maximum machines usage per Worker is 2, '
+        "but limit is 5 (ShootLimitRanges garden-dev/a, garden-dev/b); "
         "each of spec.cloud.aws.workers[1].autoScalerMax and "
         "spec.cloud.aws.workers[1].autoScalerMin is the default of ShootLimitRange garden-dev/c"
     )
