@@ -6,6 +6,7 @@ from apis.group import GROUP
 from tests.helpers.kubernetes.cluster import is_namespace_gone
 from tests.helpers.kubernetes.environment import Served, wait_until_discovered
 from tests.helpers.objects.builders import a_core, a_quota
+from tests.helpers.server.process import GROUP_PATH
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
@@ -43,4 +44,16 @@ def test_orphaned_objects_go_if_their_namespace_is_created_and_deleted_again(clu
     cluster.kubectl("patch", *quotas, "quota", "--type=merge", '-p={"metadata":{"finalizers":[]}}')
     cluster.kubectl("delete", "namespace", "orphaned", "--timeout=100s")
 
+    assert cluster.get(*quotas)["items"] == []
+
+
+def test_an_empty_name_deletes_nothing_but_the_namespace_controller_does(cluster) -> None:
+    cluster.apply(a_core("Namespace", "emptied"), a_quota(namespace="emptied"))
+    quotas = ("quotas.garden.sapcloud.io", "-n", "emptied")
+
+    refused = cluster.kubectl("delete", "--raw", f"{GROUP_PATH}/namespaces/emptied/quotas/", check=False)
+
+    assert b"BadRequest" in refused.stderr
+    assert len(cluster.get(*quotas)["items"]) == 1
+    cluster.kubectl("delete", "namespace", "emptied", "--timeout=100s")
     assert cluster.get(*quotas)["items"] == []
