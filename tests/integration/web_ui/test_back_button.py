@@ -1,4 +1,4 @@
-"""After the Back button, a form shows what is stored, rather than what the user had typed."""
+"""The Back button returns to a form as it was left. Once an edit has been saved, its form shows what is stored."""
 
 from collections.abc import Iterator
 
@@ -6,6 +6,7 @@ import pytest
 
 from tests.helpers.objects.builders import a_quota
 from tests.helpers.ui.browser import Browser, chromium
+from tests.helpers.ui.callouts import ERROR, SUCCESS
 from tests.helpers.ui.form_setup import ask, home, items, namespace
 from tests.helpers.ui.installation import ADMIN
 from tests.helpers.ui.reader import Reader
@@ -32,6 +33,99 @@ def go_back(browser: Browser) -> None:
     browser.driver.back()
     # Browsers restore the input just after the page has loaded.
     browser.run("return new Promise((done) => requestAnimationFrame(() => setTimeout(done)))")
+
+
+def value(browser: Browser, label: str) -> object:
+    return browser.control(label).get_property("value")
+
+
+def is_restored(browser: Browser) -> None:
+    browser.sees("as you left it", "header")
+
+
+@pytest.fixture(params=["browser", "the_browser"])
+def any_browser(request: pytest.FixtureRequest) -> Iterator[Browser]:
+    """A browser that fetches pages again, and one that keeps some of them in memory."""
+    browser: Browser = request.getfixturevalue(request.param)
+    yield browser
+    browser.open("about:blank")
+
+
+def test_a_new_quota_and_its_review_come_back(site, any_browser, home) -> None:
+    browser = any_browser
+    browser.open(f"{site.url}/quotas/new?namespace={home}", ADMIN)
+    typed = {"Name": "lab", "Labels of the namespaces": "team=lab", "Action": "Warn", "Contact": '"><b>Ada'}
+    browser.fill(typed)
+    browser.press("Continue")
+
+    browser.driver.back()
+    is_restored(browser)
+    assert {label: value(browser, label) for label in typed} == typed
+    browser.driver.forward()
+    browser.press("Create this quota")
+
+    assert items(site, home, "quotas")[0]["spec"]["contact"] == typed["Contact"]
+
+
+def test_a_verdict_comes_back_until_the_user_starts_again(site, any_browser, namespace) -> None:
+    browser = any_browser
+    browser.open(f"{site.url}/namespaces/{namespace}/fit", site.user(f"edit@{namespace}"))
+    browser.fill({"Maximum machines": "9"})
+    browser.press("Check")
+    verdict = browser.text("#verdict")
+    retype(browser, "Reason", "For a course")
+    browser.press(namespace)
+
+    for come_back in (browser.driver.back, browser.driver.refresh):
+        come_back()
+        is_restored(browser)
+        assert browser.text("#verdict") == verdict
+        assert (value(browser, "Maximum machines"), value(browser, "Reason")) == ("9", "For a course")
+        assert browser.run("return incidents") == []
+
+    browser.press("Start again")
+    assert (value(browser, "Maximum machines"), browser.texts("#verdict")) == ("2", [])
+
+
+def test_a_saved_correction_comes_back_and_is_not_added_twice(site, browser, namespace) -> None:
+    browser.open(f"{site.url}/bill/correction?namespace={namespace}", ADMIN)
+    browser.fill({"Type": "charge", "Amount": "5", "Reason": namespace})
+    browser.press("Review the correction")
+    browser.press("Add the correction")
+
+    browser.driver.back()
+
+    is_restored(browser)
+    assert (value(browser, "Amount"), value(browser, "Reason")) == ("5", namespace)
+    browser.press("Add the correction")
+    browser.shows(SUCCESS, "already")
+
+
+@pytest.mark.usefixtures("namespace")
+def test_an_unsaved_edit_comes_back_and_cannot_undo_a_colleagues_change(site, browser, home) -> None:
+    browser.open(f"{site.url}/quotas/{home}/share/edit", ADMIN)
+    retype(browser, "cpu", "30")
+    browser.press("Overview")
+    site.api("PATCH", f"namespaces/{home}/quotas/share", {"spec": {"contact": "Ada"}}).raise_for_status()
+
+    browser.driver.back()
+    is_restored(browser)
+    browser.press("Save")
+
+    browser.shows(ERROR, "Ada")
+    assert (value(browser, "cpu"), value(browser, "Contact")) == ("30", "Ada")
+
+
+def test_another_user_does_not_get_the_input_back(site, browser, namespace) -> None:
+    browser.open(f"{site.url}/namespaces/{namespace}/fit", site.user(f"edit@{namespace}"))
+    retype(browser, "Maximum machines", "9")
+    browser.press("Check")
+    browser.open(f"{site.url}/requests", ADMIN)
+
+    go_back(browser)
+
+    browser.sees(ADMIN, "header")
+    assert browser.texts("#verdict") == []
 
 
 def test_the_form_of_a_quota_keeps_a_colleagues_change(site, browser, home) -> None:
