@@ -1,6 +1,6 @@
 """Converts between the budget of a quota and its fields in the form."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
@@ -13,6 +13,7 @@ from quotaapi.console.client.calls import ConsoleError
 _AMOUNTS: Final = "spec.budget.metrics["
 _SETTINGS: Final = {"period": Period.MONTH, "whenSpent": WhenSpent.DENY, "gracePeriod": ""}
 """The settings of a budget, with the values that the form shows if there is no budget."""
+DEFAULT_BUDGET_FIELDS: Final = {f"spec.budget.{name}": str(value) for name, value in _SETTINGS.items()}
 OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
 """The two form fields in which the user can enter any other metric and its budget."""
 
@@ -51,13 +52,13 @@ def with_budget(spec: Object, form: Mapping[str, str]) -> Object:
     return rest | {"budget": budget} if amounts else rest
 
 
-def budget_hints(spec: ReadOnlyObject, *, selects: bool) -> dict[str, str]:
+def budget_hints(spec: ReadOnlyObject, filled: Iterable[str] = (), *, selects: bool) -> dict[str, str]:
     """Returns the metrics that get a budget field in the form, each with a hint about its unit.
 
-    These are the commonly used metrics, and any others that the budget already contains.
+    These are the commonly used metrics, and any others that the budget contains or that are `filled` in.
     """
     usual = ("requests.nvidia.com/gpu",) if selects else ("gpu", "cpu")
-    names = {canonical_name(name): name for name in (COST, *usual, *budget_metrics(spec))}
+    names = {canonical_name(name): name for name in (COST, *usual, *filled, *budget_metrics(spec))}
     return {name: _hint(metric, selects=selects) for metric, name in names.items()}
 
 

@@ -24,3 +24,15 @@ def differences(old: Mapping[str, str], new: Mapping[str, str]) -> list[Differen
     """Returns the settings that differ. Both arguments map each setting's label to its value."""
     found = (Difference(label, old.get(label, ""), new.get(label, "")) for label in {**old, **new})
     return [difference for difference in found if difference.old != difference.new]
+
+
+def merged_fields(old: Mapping[str, str], entered: Mapping[str, str], new: Mapping[str, str]) -> dict[str, str]:
+    """Combines two people's edits of the same fields: from `old` to `entered`, and from `old` to `new`.
+
+    If both have changed a field, `entered` wins. A field that it lacks counts as untouched.
+    """
+    return dict(entered) | {
+        name: after
+        for name, before, after in differences(old, new)
+        if name not in entered or entered[name].split() == (before or "").split()
+    }

@@ -9,6 +9,15 @@ document.addEventListener("submit", (event) => {
   isSending = true;
 });
 
+// If the sections of a form have their own buttons, Enter presses the one beside the field, instead of the first.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "Enter" || event.isComposing || !event.target.matches("input, select")) return;
+  const button = event.target.closest("form section")?.querySelector(".actions button");
+  if (!button) return;
+  event.preventDefault();
+  button.click();
+});
+
 function allowSending() {
   isSending = false;
 }

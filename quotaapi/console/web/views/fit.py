@@ -31,9 +31,12 @@ async def cluster(visit: Visit) -> Screen:
     offers = await pickers.offers(visit)
     applied = await quota_reader.listed_applied(visit, visit.namespace)
     answer: dict[str, object] = {"answer": None}
+    # The form has two parts, and sends both so that neither is reset. The first part's button has a name.
+    is_pasted = "manifest" in visit.form and "described" not in visit.form
     if visit.posted:
         with visit.attempt():
-            answer = await _answer(visit, await _described(visit.form, offers), offers, applied or [])
+            shoot = await _pasted(visit.form) if is_pasted else _built(visit.form, offers)
+            answer = await _answer(visit, shoot, offers, applied or [])
     stored = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace)) or ()
     bindings = verdicts.usable_bindings(stored, applied)
     sees_profiles = bool(offers) or await visit.may("list", "cloudprofiles")
@@ -44,6 +47,7 @@ async def cluster(visit: Visit) -> Screen:
         stored_bindings=stored,
         missing=[] if applied is None else missing_quotas(stored, applied),
         must_choose=must_choose,
+        is_pasted=is_pasted,
         offers=offers,
         sees_profiles=sees_profiles,
         **answer,
@@ -76,10 +80,8 @@ def _reason(shoot: Object) -> str:
     return f"For a cluster with {', '.join(groups)}." if groups else "For a cluster."
 
 
-async def _described(form: Form, offers: Mapping[str, Object]) -> Object:
-    """Returns the Shoot that the user pasted into the form or, if there is none, one built from the form's fields."""
-    if "manifest" not in form:
-        return _built(form, offers)
+async def _pasted(form: Form) -> Object:
+    """Returns the Shoot that the user pasted into the form. Raises ConsoleError."""
     try:
         # Decoding may take a second.
         value = (await asyncio.to_thread(codec.decode_yaml, form["manifest"].encode())).value

@@ -62,10 +62,16 @@ async def amounts(visit: Visit) -> Screen:
         default_binding=next(iter(bindings), "") if verdicts.are_alike(bindings.values()) else _UNCHOSEN,
         unless_local=_UNLESS_LOCAL if _local_metrics(applied) else "",
         stored_bindings=stored,
+        is_about_pods=_is_about_pods(visit.form),
         missing=missing_quotas(stored, applied),
         needs_binding=len(bindings) < len(stored) or bool(_restricted(applied)),
         **answer,
     )
+
+
+def _is_about_pods(form: Form) -> bool:
+    """Reports which of the form's two parts to check. Both are sent, so that neither is reset."""
+    return "pods" in form or "binding" not in form
 
 
 def _restricted(quotas: Sequence[RawAppliedQuota]) -> set[str]:
@@ -99,9 +105,10 @@ async def _answer(
     visit: Visit, applied: Sequence[RawAppliedQuota], bindings: Mapping[str, Object]
 ) -> dict[str, object]:
     """Checks the form that was posted, and returns the template variables that display the result."""
-    binding = _binding(visit.form, applied, bindings)
+    is_about_pods = _is_about_pods(visit.form)
+    binding = "" if is_about_pods else _binding(visit.form, applied, bindings)
     quotas = [*headroom_of(applied).quotas, *_listed_by([bindings[binding]] if binding else (), applied)]
-    if "binding" not in visit.form:
+    if is_about_pods:
         meter = PODS
         meter_spec = await _meter_spec(visit, meter)
         question = questions.about_pods(visit.form, await _core_items(visit, "limitranges"), meter_spec)
