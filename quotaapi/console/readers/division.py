@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from apis.garden.v1beta1.common.amounts import PlainUnit, in_one_unit, parsed_nanos
+from apis.garden.v1beta1.common.fields import is_counting
 from apis.garden.v1beta1.common.metric_names import canonical_name
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import parent_of
@@ -87,7 +88,7 @@ class Branch:
     @property
     def is_stranded(self) -> bool:
         """Whether this is a child quota that applies to no namespace."""
-        return self.depth > 0 and self.namespaces == 0
+        return self.depth > 0 and self.namespaces == 0 and not is_counting(self.quota)
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,12 +183,12 @@ def _branch(key: QuotaRef, depth: int, row: UsageRow, report: UsageReport) -> Br
         quota=quota,
         namespaces=row.body.get("namespaceCount", 0),
         warn_at_percent=quota["spec"].get("warnAtPercent", DEFAULT_WARN_AT_PERCENT),
-        limits=[_limit(item, report) for item in row.body.get("limits", ())],
+        limits=[_limit(item, report, is_counted=not is_counting(quota)) for item in row.body.get("limits", ())],
         usage=row,
     )
 
 
-def _limit(item: RawLimit, report: UsageReport) -> DividedLimit:
+def _limit(item: RawLimit, report: UsageReport, *, is_counted: bool) -> DividedLimit:
     # The amounts in a report have no suffix, so only its units say which of them are sizes.
     metric = canonical_name(item["metric"])
     unit = report.units.get(metric) or PlainUnit.of(metric)
@@ -199,7 +200,7 @@ def _limit(item: RawLimit, report: UsageReport) -> DividedLimit:
         limit=Quantity(nanos_of(item["hard"]), form),
         per_namespace=None if per_namespace is None else Quantity(per_namespace, form),
         granted=nanos_of(item.get("granted", "0")),
-        used=parsed_nanos(item.get("spent" if "period" in item else "used")),
+        used=parsed_nanos(item.get("spent" if "period" in item else "used")) if is_counted else None,
         given=parsed_nanos(item.get("givenToChildren")),
         overcommitted_by=nanos_of(item.get("overcommittedBy", "0")),
     )

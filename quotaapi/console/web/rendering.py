@@ -12,7 +12,7 @@ from jinja2 import Environment, PackageLoader, StrictUndefined
 
 from admission.quota.model.usage import encode
 from apis.garden.v1beta1.common.amounts import PlainUnit
-from apis.garden.v1beta1.common.fields import some_names
+from apis.garden.v1beta1.common.fields import is_counting, some_names
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_noun, metric_title
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
@@ -211,6 +211,9 @@ _TEMPLATES.filters.update(
     enforced_despite_warn=enforced_despite_warn,
 )
 _TEMPLATES.tests.update(
-    metric=lambda name: canonical_metric(name) is not None, requestable=is_requestable, ended=has_access_ended
+    metric=lambda name: canonical_metric(name) is not None,
+    requestable=is_requestable,
+    ended=has_access_ended,
+    counting=is_counting,
 )
 _TEMPLATES.globals.update(CLUSTER=CLUSTER, MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))

@@ -164,7 +164,9 @@ def test_the_overview_ends_each_cluster_and_has_the_credit_that_left_the_budget_
 def test_a_budget_says_that_its_forecast_is_at_the_current_rate(site) -> None:
     page = Reader(site.url, SPONSOR, "/quotas/garden-trial/aws")
 
-    page.shows(".budget li", "Forecast", f"{3 * 24 * 31:,}", "at the current rate")
+    page.shows(".budget li", "At the current rate", f"{3 * 24 * 31:,}")
+    # The overview has another figure under that name.
+    assert not any("Forecast" in text for text in page.texts(".budget .tiles li"))
 
 
 def test_only_the_totals_own_page_reads_the_spending_of_all_projects(site) -> None:

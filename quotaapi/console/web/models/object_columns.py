@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS
+from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, is_counting
 from apis.garden.v1beta1.gardener.secretbindings import secret_of
 from apis.garden.v1beta1.quotas.enforcement import (
     COUNTED_BY_CLIENTS,
@@ -68,6 +68,8 @@ def enforcement(quota: RawAnyQuota, *, is_stranded: bool = False) -> Cell:
 
     Set `is_stranded` for a child quota that applies to no namespace.
     """
+    if is_counting(quota):
+        return Cell("Still counting", level="near")
     if is_stranded:
         return Cell("Applies to nothing", level="near")
     condition = enforcement_of(quota)

@@ -11,7 +11,7 @@ from aiohttp import web
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import canonical_metric
 from apis.garden.v1beta1.quotas.budget import budget_metrics
-from apis.garden.v1beta1.quotas.quotadecision import GRANT, granted_terms, standing_decision
+from apis.garden.v1beta1.quotas.quotadecision import DENY, GRANT, granted_terms, has_run_out, standing_decision
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
@@ -163,8 +163,11 @@ async def decide(visit: Visit) -> Screen:
     here = visit.namespace, visit.name
     quotas = await quota_reader.quotas_for_decision(visit, request)
     decision = {}
+    is_over = has_run_out(request, visit.clock())
     if visit.posted:
         with visit.attempt():
+            if is_over and visit.form.get("decision") != DENY:
+                raise ConsoleError("Nothing was saved, because the request has run out.", 409)
             decision = _decision(visit.form, request)
             review = await _decide(visit, request, decision, quotas)
     else:
@@ -172,17 +175,18 @@ async def decide(visit: Visit) -> Screen:
         if standing_decision(request):
             visit.form["message"] = request["status"].get("message", "")
     is_quota_owner = await visit.may("approve", "quotas", *quota_of(request))
-    may_decide = is_quota_owner and await visit.may("update", "quotarequests/approval", *here)
+    may_decide = is_quota_owner and not is_over and await visit.may("update", "quotarequests/approval", *here)
     warnings = await _warnings_as_requested(visit, request) if may_decide else []
     is_relied_on = is_granted(request) and any(
         is_shared(applied) for applied in quotas.applied if quota_of(applied) == quota_of(request)
     )
-    raises = is_granted(request) or not quotas.is_deleted
+    raises = is_granted(request) or not (quotas.is_deleted or is_over)
     return Screen(
         "request",
         request=request,
         version=confirming.fingerprints(confirming.terms_of(request), _quota_terms(quotas), warnings),
         quotas=quotas,
+        has_run_out=is_over,
         increases=increases(request, _offered(request), quotas.applied, quotas.unapplied) if raises else [],
         review=review,
         chosen=decision.get("decision", ""),
