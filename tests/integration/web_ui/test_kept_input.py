@@ -66,8 +66,15 @@ def test_enter_checks_the_part_of_the_form_that_has_the_focus(site, browser, amo
 
     browser.control("example.com/licenses").send_keys("3", Keys.ENTER)
 
-    browser.shows("#verdict", "does not fit", "licenses")
+    browser.shows("#verdict", "does not fit", "example.com/licenses")
     assert browser.control("pods").get_property("value") == "4"
+
+
+def save_and_confirm(page: Reader) -> None:
+    page.press("Save")
+    for button in {"Save anyway", "Save these prices"}.intersection(page.texts("button")):
+        page.press(button)
+    page.shows(SUCCESS, "saved")
 
 
 def change_share(site: Installation, home: str, spec: Object) -> Object:
@@ -80,7 +87,7 @@ def change_share(site: Installation, home: str, spec: Object) -> Object:
     ("theirs", "fact"),
     [
         ({"contact": "Ada"}, "Ada"),
-        ({"metrics": {"gpu": None, "example.com/licenses": "7"}}, "licenses"),
+        ({"metrics": {"gpu": None, "example.com/licenses": "7"}}, "example.com/licenses"),
         ({"action": "Warn"}, "Warn"),
         ({"budget": {"metrics": {"cpu": "90000"}, "period": "Year"}}, "Year"),
         ({"machineTypes": ["small"]}, "small"),
@@ -96,9 +103,8 @@ def test_a_quotas_form_keeps_the_input_and_takes_over_a_colleagues_change(site, 
     page.press("Save")
     page.shows(ERROR, "Nothing was saved", fact)
     assert (page.status, value(page, "cpu")) == (409, "30")
-    page.press("Save")
+    save_and_confirm(page)
 
-    page.shows(SUCCESS, "saved")
     assert items(site, home, "quotas")[0]["spec"] == expected
 
 
@@ -111,7 +117,7 @@ def test_an_edited_budget_keeps_its_field_after_a_colleague_has_removed_it(site,
     change_share(site, home, {"budget": None})
 
     page.press("Save")
-    page.press("Save")
+    save_and_confirm(page)
 
     assert items(site, home, "quotas")[0]["spec"]["budget"]["metrics"] == {"example.com/licenses": "6"}
 
@@ -138,10 +144,7 @@ def prices(site: Installation) -> Iterator[Reader]:
 
 
 def save(site: Installation, page: Reader) -> Object:
-    page.press("Save")
-    if "Save these prices" in page.texts("button"):
-        page.press("Save these prices")
-    page.shows(SUCCESS, "saved")
+    save_and_confirm(page)
     spec: Object = site.api("GET", "meters/pods").json()["spec"]
     return spec
 

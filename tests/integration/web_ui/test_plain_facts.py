@@ -52,21 +52,23 @@ def test_the_largest_size_is_not_put_down_to_the_quota_if_a_limit_range_sets_it(
 
 def test_a_new_quota_says_that_it_is_still_counting(site, selection, home, team, capsys) -> None:
     site.have(a_quota(name="parent", namespace=home, scope="shared", metrics={"pods": "9"}, selects={"team": team}))
-    child = a_quota(name="child", namespace=home, scope="shared", metrics={"pods": "4"}, selects={})
+    child = a_quota(name="child", namespace=team, scope="shared", metrics={"pods": "4"}, selects={"team": team})
     child["spec"]["parentRef"] = {"namespace": home, "name": "parent"}
-    paths = (f"/quotas/{home}/child", f"/quotas/{home}/parent", f"/?quotas={home}/child")
+    paths = (f"/quotas/{team}/child", f"/quotas/{home}/parent", f"/?quotas={team}/child")
 
     with selection.held():
-        created = site.api("POST", path_of(child), child).json()
+        created = site.api("POST", path_of(child), child)
+        assert created.ok, created.text
         texts = [Reader(site.url, ADMIN, path).text() for path in paths]
-        site.plugin(ADMIN, "describe", f"{home}/child")
+        site.plugin(ADMIN, "show", "child", "-n", team)
         texts.append("".join(capsys.readouterr()))
 
     for text in texts:
         assert "still counting" in text.lower()
         for claim in ("0 of 4", "Nothing counts", "Applies to nothing", "apply to no namespace"):
             assert claim not in text
-    assert [condition["reason"] for condition in created["status"]["conditions"]] == ["Progressing", "Counting"]
+    conditions = created.json()["status"]["conditions"]
+    assert [condition["reason"] for condition in conditions] == ["Progressing", "Counting"]
     wait_until(lambda: "counting" not in Reader(site.url, ADMIN, paths[0]).text())
     Reader(site.url, ADMIN, paths[0]).shows("#usage li", "3 of 4")
 
