@@ -153,7 +153,7 @@ async def test_a_grant_raises_the_budget_of_every_month_until_it_ends(api: Api, 
     await api.have(a_shoot("second", 1))
 
     [warning] = (await decide(api, decision="Grant")).warnings
-    assert mentions(warning, "month", renewal)
+    assert mentions(warning, "month", f"{next_month(clock.now) - HOUR:%F}")
     clock.set(next_month(clock.now) + 5 * HOUR)
 
     async def stored() -> Object:
