@@ -39,7 +39,8 @@ def value(browser: Browser, label: str) -> object:
     return browser.control(label).get_property("value")
 
 
-def is_restored(browser: Browser) -> None:
+def gets_back(browser: Browser, typed: dict[str, str]) -> None:
+    browser.until(lambda: all(value(browser, label) == text for label, text in typed.items()), f"input {typed}")
     browser.sees("as you left it", "header")
 
 
@@ -59,8 +60,7 @@ def test_a_new_quota_and_its_review_come_back(site, any_browser, home) -> None:
     browser.press("Continue")
 
     browser.driver.back()
-    is_restored(browser)
-    assert {label: value(browser, label) for label in typed} == typed
+    gets_back(browser, typed)
     browser.driver.forward()
     browser.press("Create this quota")
 
@@ -78,9 +78,8 @@ def test_a_verdict_comes_back_until_the_user_starts_again(site, any_browser, nam
 
     for come_back in (browser.driver.back, browser.driver.refresh):
         come_back()
-        is_restored(browser)
+        gets_back(browser, {"Maximum machines": "9", "Reason": "For a course"})
         assert browser.text("#verdict") == verdict
-        assert (value(browser, "Maximum machines"), value(browser, "Reason")) == ("9", "For a course")
         assert browser.run("return incidents") == []
 
     browser.press("Start again")
@@ -95,8 +94,7 @@ def test_a_saved_correction_comes_back_and_is_not_added_twice(site, browser, nam
 
     browser.driver.back()
 
-    is_restored(browser)
-    assert (value(browser, "Amount"), value(browser, "Reason")) == ("5", namespace)
+    gets_back(browser, {"Amount": "5", "Reason": namespace})
     browser.press("Add the correction")
     browser.shows(SUCCESS, "already")
 
@@ -109,7 +107,7 @@ def test_an_unsaved_edit_comes_back_and_cannot_undo_a_colleagues_change(site, br
     site.api("PATCH", f"namespaces/{home}/quotas/share", {"spec": {"contact": "Ada"}}).raise_for_status()
 
     browser.driver.back()
-    is_restored(browser)
+    gets_back(browser, {"cpu": "30"})
     browser.press("Save")
 
     browser.shows(ERROR, "Ada")
