@@ -15,7 +15,7 @@ from apis.garden.v1beta1.common.amounts import PlainUnit
 from apis.garden.v1beta1.common.fields import is_counting, some_names
 from apis.garden.v1beta1.common.metric_names import COST, canonical_metric, canonical_name
 from apis.garden.v1beta1.common.metric_nouns import amount_phrase, metric_noun, metric_title
-from apis.garden.v1beta1.gardener.secretbindings import secret_of
+from apis.garden.v1beta1.gardener.secretbindings import address_of, secret_of
 from apis.garden.v1beta1.gardener.workers import MAX_MACHINES
 from apis.garden.v1beta1.metering.cluster_reports import reports_for
 from apis.garden.v1beta1.metering.member_namespaces import namespaces_condition
@@ -56,6 +56,7 @@ from quotaapi.console.web.downloads import Download
 from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
 from quotaapi.console.web.models.breakdowns import workloads_link
+from quotaapi.console.web.models.consequences import no_address_text
 from quotaapi.console.web.models.detail_columns import state_badge
 from quotaapi.console.web.models.fit.needs import limit_texts, machine_facts
 from quotaapi.console.web.models.form_fields import selector_text
@@ -166,6 +167,7 @@ _TEMPLATES: Final = Environment(
     lstrip_blocks=True,
 )
 _TEMPLATES.filters.update(
+    address=address_of,
     amount_phrase=amount_phrase,
     amounts=amounts_words,
     budgets=lambda quotas, now: tightest_budgets(applied_budgets(quotas, now)),
@@ -216,4 +218,6 @@ _TEMPLATES.tests.update(
     ended=has_access_ended,
     counting=is_counting,
 )
-_TEMPLATES.globals.update(CLUSTER=CLUSTER, MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period))
+_TEMPLATES.globals.update(
+    CLUSTER=CLUSTER, MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period), no_address_text=no_address_text
+)

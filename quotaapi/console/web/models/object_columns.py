@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from apis.garden.v1beta1.common.fields import CANNOT_EVICT, NO_LIMITS, QUOTA_ONLY_WARNS, is_counting
-from apis.garden.v1beta1.gardener.secretbindings import secret_of
+from apis.garden.v1beta1.gardener.secretbindings import address_of, secret_of
 from apis.garden.v1beta1.quotas.enforcement import (
     COUNTED_BY_CLIENTS,
     enforced_despite_warn,
@@ -109,5 +109,6 @@ BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
     TableColumn("namespace", "Namespace", lambda binding: namespace_cell(own_namespace(binding))),
     TableColumn("name", "Binding", _binding_name),
     TableColumn("account", "Account", lambda binding: Cell("/".join(secret_of(binding)))),
+    TableColumn("notify", "Notify", lambda binding: Cell(address_of(binding) or "nobody")),
     _exported("Access ended", "metadata", "deletionTimestamp"),
 )
