@@ -1,15 +1,15 @@
-"""The response headers that say what a change does to existing objects.
+"""The parts of a response that say what a change does to existing objects.
 
-A request that has the query parameter `PARAMETER` gets one `HEADER` in place of each warning about them. Other requests
-don't, because both forms together would exceed the space that some proxies have for a response's headers. These two
-let the web UI lay the objects out as a list, and are no part of the documented API.
+A dry run that has the query parameter `PARAMETER` gets the warnings about them as data, in the field `FIELD` of its
+response's body. Unlike a header, that has space for all the objects. These two let the web UI lay the objects out as a
+list, and are no part of the documented API.
 """
 
 from typing import Final, NotRequired, Self, TypedDict
 
-PARAMETER: Final = "listAffected"
-HEADER: Final = "Quotaapi-Affected"
-"""Its value is a `RawAffectedObjects` as JSON."""
+PARAMETER: Final = "includeAffected"
+FIELD: Final = "affected"
+"""Its value is a list of `RawAffectedObjects`."""
 EFFECTS_HEADER: Final = "Quotaapi-Effects"
 """The response header with which a client can compare what two dry runs of an update would do to existing objects.
 
@@ -35,11 +35,10 @@ class RawAffectedObject(TypedDict):
 class RawAffectedObjects(TypedDict):
     """The objects on which a change has the same effect. `message` and `note` are texts for people.
 
-    `items` are the first of the `total` objects. There are none if the user may not see them.
+    `items` is empty if the user may not see them.
     """
 
     message: str
-    total: int
     items: list[RawAffectedObject]
     note: str
 

@@ -14,7 +14,6 @@ from apis.garden.v1beta1.gardener.shoot import (
     SPENT_BUDGETS,
 )
 from apis.meta import affected_objects
-from apis.meta.encoding import codec
 from apis.meta.encoding.codec import encode
 from apis.meta.types.times import format_rfc3339
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
@@ -198,7 +197,9 @@ def test_after_a_notice_the_project_keeps_deploying_but_gains_no_time(cluster, p
 
 async def test_kube_apiserver_passes_on_the_digest_and_the_shoots_of_a_dry_run(cluster, project: Project) -> None:
     project.apply_shoot()
-    path = f"{GROUP_PATH}/namespaces/{project.quota_namespace}/quotas/trial?dryRun=All&listAffected=true"
+    path = (
+        f"{GROUP_PATH}/namespaces/{project.quota_namespace}/quotas/trial?dryRun=All&{affected_objects.PARAMETER}=true"
+    )
     digests = []
 
     async with cluster.session() as session:
@@ -206,7 +207,7 @@ async def test_kube_apiserver_passes_on_the_digest_and_the_shoots_of_a_dry_run(c
             patch = {"spec": {"clusterLifetimeDays": days}}
             async with session.patch(path, json=patch, headers={"Content-Type": MERGE_PATCH}) as response:
                 digests.append(response.headers[affected_objects.EFFECTS_HEADER])
-                (listed,) = codec.decode_quickly(response.headers[affected_objects.HEADER].encode())["items"]
+                (listed,) = (await response.json())[affected_objects.FIELD][0]["items"]
                 assert listed["name"].endswith("/shoot")
 
     assert digests[0] == digests[1] != digests[2]

@@ -8,6 +8,7 @@ from selenium.webdriver.common.keys import Keys
 
 from tests.helpers.clients.api import Object
 from tests.helpers.facts import mentions
+from tests.helpers.objects.builders import a_shoot, a_worker
 from tests.helpers.ui.callouts import EFFECT, ERROR, WARNING
 from tests.helpers.ui.form_setup import ask, home, items, namespace
 from tests.helpers.ui.installation import ADMIN, Installation
@@ -207,6 +208,7 @@ def test_two_names_for_one_metric_are_a_usage_error(site, home, namespace, comma
 
 @pytest.mark.parametrize(("form", "button"), [("", "Confirm"), ("/withdraw", "Withdraw the request")])
 def test_a_grant_is_not_taken_back_if_that_has_a_new_effect(site, home, granted, form, button) -> None:
+    site.have(a_shoot("training", namespace=granted, workers=[a_worker(machine="gpu")]))
     page = Reader(site.url, ADMIN, f"/requests/{granted}/more{form}")
     if not form:
         page.press("Take back")
@@ -216,7 +218,7 @@ def test_a_grant_is_not_taken_back_if_that_has_a_new_effect(site, home, granted,
     page.press(button)
 
     assert status(site, granted)["phase"] == "Granted"
-    page.shows(WARNING if form else EFFECT, "Shoots will be deleted")
+    page.shows(WARNING if form else EFFECT, f"{granted}/training", "deleted")
     page.press(button)
     assert [request["status"]["phase"] for request in items(site, granted, "quotarequests")] != ["Granted"]
 

@@ -216,7 +216,7 @@ def test_taking_back_a_budget_only_warns_of_deletions_under_expire(site, project
     texts.append(warnings(site, "PUT", approval, {"decision": "Deny"}))
 
     for text in texts:
-        assert mentions(text, "Shoots", "deleted") == (when_spent == "Expire"), text
+        assert mentions(text, f"{project}/shoot", "deleted") == (when_spent == "Expire"), text
         assert "keep running" not in text
 
 

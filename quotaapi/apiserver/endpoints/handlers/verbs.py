@@ -100,15 +100,15 @@ async def delete(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse
     options = await _options(exchange)
     transform.check_response(exchange, representation)
     written = await api.mutations.run(rest.delete(exchange.user, info.namespace, info.name, options))
-    if written.removed:
-        uid = codec.decode_json(written.body).value["metadata"].get("uid", "")
-        success = errors.success_status(rest.resource, info.name, uid)
-        if exchange.audit is not None:
-            exchange.audit.set_status(success)
-        response = respond.value(exchange, success, representation)
-    else:
-        response = await transform.object_response(exchange, rest.resource, written, representation)
-    respond.add_warnings(response, written.warnings)
+    if not written.removed:
+        return await transform.write_response(exchange, rest.resource, written, representation)
+    uid = codec.decode_json(written.body).value["metadata"].get("uid", "")
+    success = errors.success_status(rest.resource, info.name, uid)
+    if exchange.audit is not None:
+        exchange.audit.set_status(success)
+    written, affected = transform.split_affected(exchange, written, representation)
+    response = respond.value(exchange, success | affected, representation)
+    transform.add_effects(response, written)
     return response
 
 

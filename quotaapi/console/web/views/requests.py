@@ -205,7 +205,8 @@ def _quota_terms(quotas: DecisionQuotas) -> object:
 async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quotas: DecisionQuotas) -> Review:
     """Stores the decision and redirects, or returns the review that must be confirmed first."""
     path = _approval_path(visit)
-    warnings = confirming.warnings(await visit.call("PUT", path, decision, query=confirming.DRY_RUN))
+    trial = await visit.call("PUT", path, decision, query=confirming.LISTING_DRY_RUN)
+    warnings = confirming.effects(trial)
     # The resourceVersion isn't used as a precondition, because a team could then keep its grant forever by
     # constantly changing the request.
     changed = "Someone has changed the decision in the meantime. Review it above, and then try again."
@@ -220,7 +221,7 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quot
     raised = increases(request, granted, quotas.applied, quotas.unapplied)
     effects += [increase.shortfall for increase in raised if increase.shortfall]
     settings = terms_settings(granted) | {"Message": decision["message"]}
-    review = Review(decision, _quota_terms(quotas), effects, differences=entered(settings))
+    review = Review(decision, _quota_terms(quotas), effects, differences=entered(settings), trials=[trial])
     if not confirming.goes_ahead(visit, review):
         return review
     await visit.call("PUT", path, decision)
@@ -336,8 +337,8 @@ async def withdraw(visit: Visit) -> Screen:
     review = Review("withdraw", confirming.terms_of(request))
     with visit.attempt():
         if is_granted(request):
-            trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
-            review = replace(review, effects=confirming.warnings(trial))
+            trial = await visit.call("DELETE", path, query=confirming.LISTING_DRY_RUN)
+            review = replace(review, effects=confirming.effects(trial), trials=[trial])
         if visit.posted:
             confirming.require_confirmed(visit, review)
             preconditions = {name: request["metadata"][name] for name in ("uid", "resourceVersion")}
