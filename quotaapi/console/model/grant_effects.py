@@ -11,15 +11,24 @@ run.
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from apis.garden.v1beta1.common.amounts import decimal_text, in_one_unit, is_size, parsed_nanos, readable
+from apis.garden.v1beta1.common.amounts import (
+    PlainUnit,
+    decimal_text,
+    in_one_unit,
+    is_size,
+    money_text,
+    parsed_nanos,
+    readable,
+)
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.metric_names import COST, canonical_name, format_of
 from apis.garden.v1beta1.common.metric_nouns import metric_noun, metric_title
-from apis.garden.v1beta1.quotas.budget import budget_metrics, unit_suffix
+from apis.garden.v1beta1.quotas.appliedquota import currency_of
+from apis.garden.v1beta1.quotas.budget import budget_metrics, spending_text, unit_suffix
 from apis.garden.v1beta1.quotas.quotarequest import is_granted
 from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota, RawQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.meta.types.quantity import Quantity, nanos_of
+from apis.meta.types.quantity import NANOS, Quantity, nanos_of
 from apis.meta.types.units import NanoHours
 from apis.meta.unstructured import dict_at
 from apis.meta.values import Object, ReadOnlyObject
@@ -61,32 +70,45 @@ class Increase:
 
 
 def increases(
-    request: RawQuotaRequest, terms: Object, applied: Sequence[RawAppliedQuota], unapplied: RawQuota | None = None
+    request: RawQuotaRequest,
+    terms: Object,
+    applied: Sequence[RawAppliedQuota],
+    unapplied: RawQuota | None = None,
+    *,
+    from_now: bool = False,
 ) -> list[Increase]:
     """Returns the effects of granting `terms` for a quota request.
 
     If the request was granted before, the new terms are treated as replacing that grant. `applied` are the
     AppliedQuotas of the request's namespace, and `unapplied` is the requested Quota if it isn't among them.
     Terms that the API would reject are left out.
+
+    The texts compare the result with the limits without any grant for this request. With `from_now`, they compare it
+    with the present limits, and also cover what the new terms take back.
     """
     earlier = request["status"]["granted"] if is_granted(request) else {}
     quota = next((candidate for candidate in applied if quota_of(candidate) == quota_of(request)), None)
     if quota is None:
-        return _raised_limits(unapplied, terms, earlier, ()) if unapplied and is_shared(unapplied) else []
+        return (
+            _raised_limits(unapplied, terms, earlier, (), from_now=from_now)
+            if unapplied and is_shared(unapplied)
+            else []
+        )
     others = companions(quota, applied)
-    found = _raised_limits(quota, terms, earlier, others)
-    days = terms.get("additionalLifetimeDays")
+    found = _raised_limits(quota, terms, earlier, others, from_now=from_now)
+    days = terms.get("additionalLifetimeDays", 0)
     now = quota["status"].get("clusterLifetimeDays")
-    if days and now:
+    if now and (days or (from_now and earlier.get("additionalLifetimeDays"))):
         before = now - earlier.get("additionalLifetimeDays", 0)
         other_limits = [*_shorter_lifetimes(others, before + days), *_earlier_deletions([quota, *others])]
-        text = f"from {before} to {before + days} ({days} more)"
+        old = now if from_now else before
+        text = _change_text(before + days - old, str(old), str(before + days), str(abs(before + days - old)))
         found.append(Increase("days of lifetime", text, "", other_limits))
     return found
 
 
 def _raised_limits(
-    quota: RawAnyQuota, terms: Object, earlier: ReadOnlyObject, others: Sequence[RawAppliedQuota]
+    quota: RawAnyQuota, terms: Object, earlier: ReadOnlyObject, others: Sequence[RawAppliedQuota], *, from_now: bool
 ) -> list[Increase]:
     """Returns the effects on a quota's limits and budgets if `terms` replace the grant `earlier`."""
     found = []
@@ -94,8 +116,9 @@ def _raised_limits(
         asked = _nanos(terms, path)
         replaced = _nanos(earlier, path)
         for own in limits_of([quota]):
-            if more := asked.get(own.metric):
-                before = own.limit.nanos - replaced.get(own.metric, 0)
+            more, taken = asked.get(own.metric, 0), replaced.get(own.metric, 0)
+            if more or (from_now and taken):
+                before, more = (own.limit.nanos, more - taken) if from_now else (own.limit.nanos - taken, more)
                 same = [limit for limit in limits_of(others) if limit.metric == own.metric]
                 found.append(_increase(own, before, more, same, is_budget="budget" in path))
     return found
@@ -125,7 +148,7 @@ def more_text(terms: ReadOnlyObject, currency: str = "") -> str:
     ]
     for name, amount in sorted(budget.items()):
         if name == COST:
-            parts.append(f"{readable(COST, amount)}{unit_suffix(COST, currency)} more budget")
+            parts.append(f"{spending_text(COST, amount, currency)} more budget")
         else:
             parts.append(f"{_without_millis(name, amount)} more {metric_noun(name, budget, 'hours')}")
     if days := terms.get("additionalLifetimeDays"):
@@ -161,16 +184,35 @@ def _increase(
     own: AppliedLimit, before: int, more: int, others: Sequence[AppliedLimit], *, is_budget: bool
 ) -> Increase:
     after = Quantity(before + more, own.limit.format if before else format_of(own.metric))
-    new, old, added, used = in_one_unit(own.name, after, before, more, own.used_nanos)
+    new, old, added, used = _texts(own, after, before, abs(more), own.used_nanos, is_budget=is_budget)
     added_nanos = max(0, after.nanos - own.used_nanos)
     unit = "" if own.metric == COST else " in hours"
     subject = metric_word(own.name) + (f" budget{unit}" if is_budget else "")
     rate = " per hour" if own.metric == COST and not is_budget else ""
     sharing = ", shared by all of the quota's namespaces" if own.shared else ""
-    text = f"from {old} to {new}{rate} ({added} more){sharing}"
-    other_limits = [_other_limit(own, other, added_nanos) for other in others]
+    text = _change_text(more, old, new + rate, added) + sharing
+    other_limits = [_other_limit(own, other, added_nanos, is_budget=is_budget) for other in others]
     shortfall = _still_spent(own, after) if is_budget else _still_exceeded(own, after)
     return Increase(subject, text, used, other_limits, is_budget, shortfall)
+
+
+def _change_text(sign: int, old: str, new: str, difference: str) -> str:
+    return f"from {old} to {new} ({difference} {'more' if sign > 0 else 'less'})" if sign else f"stays at {new}"
+
+
+def _texts(of: AppliedLimit, limit: Quantity, *amounts: int, is_budget: bool) -> list[str]:
+    """Formats a limit and amounts in nanos. Budgets and money look as they do on the bill."""
+    values = (limit.nanos, *amounts)
+    texts = in_one_unit(of.name, limit, *amounts)
+    if of.metric == COST:
+        currency = currency_of(of.quota)
+        # A small hourly cost needs more decimals than two.
+        return [
+            money_text(nanos, currency) if is_budget or nanos >= NANOS else text + unit_suffix(COST, currency)
+            for nanos, text in zip(values, texts, strict=True)
+        ]
+    is_plain = is_budget and not is_size(of.metric) and limit.format != "BinarySI"
+    return list(map(PlainUnit.of(of.metric).text, values)) if is_plain else texts
 
 
 def _still_spent(own: AppliedLimit, after: Quantity) -> str:
@@ -186,8 +228,10 @@ def _still_exceeded(own: AppliedLimit, after: Quantity) -> str:
     return f"With the grant, the limit is still exceeded. {raised.summary}." if raised.level == "over" else ""
 
 
-def _other_limit(own: AppliedLimit, other: AppliedLimit, added_nanos: int) -> OtherLimit:
-    hard, _, left, wanted = other.texts(added_nanos)
+def _other_limit(own: AppliedLimit, other: AppliedLimit, added_nanos: int, *, is_budget: bool) -> OtherLimit:
+    hard, _, left, wanted = _texts(
+        other, other.limit, other.used_nanos, other.left_nanos, added_nanos, is_budget=is_budget
+    )
     name = f"{'the shared quota' if other.shared else 'the quota'} {other.quota_name}"
     if added_nanos <= other.left_nanos:
         return OtherLimit(f"At present, {name} has {left} of {hard} left.", enough=True)

@@ -30,7 +30,7 @@ async def confirm(
     quotas = await quota_reader.quotas_for_decision(session, request)
     currency = currency_of(*quotas.applied)
     fields = [*request_row(request, currency).items(), ("To grant", terms_words(terms, currency))]
-    for effect in increases(request, terms, quotas.applied, quotas.unapplied):
+    for effect in increases(request, terms, quotas.applied, quotas.unapplied, from_now=True):
         fields.append(("Effect", f"{effect.subject}: {effect.text}"))
         fields += [("Warning", effect.shortfall)] if effect.shortfall else []
         fields += [("" if other.enough else "Warning", other.text) for other in effect.other_limits]
