@@ -108,6 +108,7 @@ def request_columns(currency: str) -> Sequence[TableColumn[RawQuotaRequest]]:
 BINDING_COLUMNS: Final[Sequence[TableColumn[Object]]] = (
     TableColumn("namespace", "Namespace", lambda binding: namespace_cell(own_namespace(binding))),
     TableColumn("name", "Binding", _binding_name),
+    TableColumn("kind", "Kind", lambda binding: Cell(binding["kind"])),
     TableColumn("account", "Account", lambda binding: Cell("/".join(secret_of(binding)))),
     TableColumn("notify", "Notify", lambda binding: Cell(address_of(binding) or "nobody")),
     _exported("Access ended", "metadata", "deletionTimestamp"),
