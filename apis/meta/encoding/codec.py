@@ -16,6 +16,7 @@ import json  # noqa: TID251 - for the exact pass; orjson has no hooks for pairs 
 import re
 import sys
 from collections import Counter
+from itertools import islice
 from typing import Any
 
 import orjson
@@ -163,6 +164,14 @@ def decode_yaml_stream(data: bytes) -> list[Decoded]:
         return [decode_json(data)]
     except DecodeError:
         return [Decoded(value, duplicates) for value, duplicates in compose_all(data)]
+
+
+def has_several_documents(data: bytes) -> bool:
+    """Reports whether a YAML stream begins with two valid documents. It doesn't read any further."""
+    try:
+        return len(list(islice(compose_all(data), 2))) > 1
+    except DecodeError:
+        return False
 
 
 def encode(obj: Any) -> bytes:

@@ -7,6 +7,7 @@ from typing import Final
 from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.gardener.workers import OWN_VOLUMES, provider_of, workers_of
 from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.meta.abridging import shortened
 from apis.meta.encoding import codec
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
@@ -35,7 +36,7 @@ async def cluster(visit: Visit) -> Screen:
     is_pasted = "manifest" in visit.form and "described" not in visit.form
     if visit.posted:
         with visit.attempt():
-            shoot = await _pasted(visit.form) if is_pasted else _built(visit.form, offers)
+            shoot = await _pasted(visit.form, visit.namespace) if is_pasted else _built(visit.form, offers)
             answer = await _answer(visit, shoot, offers, applied or [])
     stored = await if_allowed(quota_reader.listed_bindings(visit, visit.namespace)) or ()
     bindings = verdicts.usable_bindings(stored, applied)
@@ -80,19 +81,30 @@ def _reason(shoot: Object) -> str:
     return f"For a cluster with {', '.join(groups)}." if groups else "For a cluster."
 
 
-async def _pasted(form: Form) -> Object:
+async def _pasted(form: Form, namespace: str) -> Object:
     """Returns the Shoot that the user pasted into the form. Raises ConsoleError."""
-    try:
-        # Decoding may take a second.
-        value = (await asyncio.to_thread(codec.decode_yaml, form["manifest"].encode())).value
-    except codec.DecodeError as error:
-        raise ConsoleError.at("manifest", f"This is not YAML or JSON: {error}") from error
+    # Decoding may take a second.
+    value = await asyncio.to_thread(_decoded, form["manifest"].encode())
     if not isinstance(value, dict):
         raise ConsoleError.at("manifest", "Paste the whole manifest of one cluster")
     if value.get("kind", "Shoot") != "Shoot":
         advice = "This is not a cluster. For pods and other objects, check their amounts instead"
         raise ConsoleError.at("manifest", advice)
+    if (named := text_at(value, "metadata", "namespace")) not in ("", namespace):
+        advice = f"Check it on the page of that namespace, or remove its namespace to check it in {namespace}."
+        raise ConsoleError.at("manifest", f"This cluster is for the namespace {shortened(named)}. {advice}")
     return value
+
+
+def _decoded(manifest: bytes) -> object:
+    """Returns the only document in a pasted manifest. Raises ConsoleError."""
+    try:
+        return codec.decode_yaml(manifest).value
+    except codec.DecodeError as error:
+        if codec.has_several_documents(manifest):
+            advice = "Paste only the cluster's, or check the whole file with “kubectl quota why -f FILE”."
+            raise ConsoleError.at("manifest", f"This has more than one document. {advice}") from error
+        raise ConsoleError.at("manifest", f"This is not YAML or JSON: {error}") from error
 
 
 def _built(form: Form, offers: Mapping[str, Object]) -> Object:
