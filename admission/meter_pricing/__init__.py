@@ -15,6 +15,7 @@ The server uses this code to validate Meters, and the meter uses it to price obj
     gpu_slices       the fraction of a GPU that a MIG instance or a time slice counts as
     price_list       the cost of those amounts at a Meter's prices
     price_change     estimates what the running objects would cost at other prices
+    idle_prices      finds the new prices that no running object would pay
     claim_items      converts the parts of a cost to and from a claim's line items
     charged_metrics  the metrics that a Meter can charge
     limited_metrics  the metrics that have a limit or a budget in some quota

@@ -15,6 +15,7 @@ from functools import cache, partial
 from typing import Any
 
 from admission.meter_pricing.gpu_slices import GpuWeights
+from admission.meter_pricing.idle_prices import IdlePrices
 from admission.meter_pricing.price_list import MeterPrices
 from admission.meter_pricing.resource_claims import with_gpu_prices
 from admission.quota.model.usage import Usage, decode
@@ -53,6 +54,7 @@ class PriceChange:
         self._unseen -= self._old(self._meter, "").metrics
         self._by_node = {canonical_metric(price["metric"]) for price in prices if price.get("nodeLabels")}
         self._on_unknown_nodes = 0
+        self.idle = IdlePrices(list_at(spec, "prices"), prices)
         self.objects = 0
         self.before = 0
         self.after = 0
@@ -77,6 +79,7 @@ class PriceChange:
             # Expressions can charge a cost of their own, which no price changes.
             self.after += max(0, cost - self._cost_at(self._old(resource, cluster), running, labels))
         self._unseen -= running.keys()
+        self.idle.add(running, cluster, labels)
         if not labels.keys() >= set(self._new(resource, cluster).keys):
             # The labels only matter to pods that use a metric whose price depends on them.
             self._on_unknown_nodes += not self._by_node.isdisjoint(running)

@@ -1,15 +1,7 @@
-"""The parts of a response that say what a change does to existing objects.
+"""The parts of a response that say what a change does to existing objects. They aren't in the documented API."""
 
-A dry run that has the query parameter `PARAMETER` gets the warnings about them as data, in the field `FIELD` of its
-response's body. Unlike a header, that has space for all the objects. These two let the web UI lay the objects out as a
-list, and are no part of the documented API.
-"""
+from typing import Final, NotRequired, TypedDict
 
-from typing import Final, NotRequired, Self, TypedDict
-
-PARAMETER: Final = "includeAffected"
-FIELD: Final = "affected"
-"""Its value is a list of `RawAffectedObjects`."""
 EFFECTS_HEADER: Final = "Quotaapi-Effects"
 """The response header with which a client can compare what two dry runs of an update would do to existing objects.
 
@@ -41,16 +33,3 @@ class RawAffectedObjects(TypedDict):
     message: str
     items: list[RawAffectedObject]
     note: str
-
-
-class ListingWarning(str):
-    """A warning that also carries its facts as data. It is a string, so it takes the same way as other warnings."""
-
-    __slots__ = ("affected",)
-    affected: RawAffectedObjects
-
-    @classmethod
-    def of(cls, text: str, affected: RawAffectedObjects) -> Self:
-        warning = cls(text)
-        warning.affected = affected
-        return warning

@@ -22,6 +22,7 @@ from apis.garden.v1beta1.common.fields import some_names
 from apis.garden.v1beta1.gardener.secretbindings import BINDING_PLURALS
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quota_fields import Scope
+from apis.meta.field_warnings import field_warning
 from apis.meta.resource import Resource
 
 
@@ -83,11 +84,12 @@ class OmittedQuotaWarnings:
         quota, _ = omissions(bindings, totals)
         if not quota:
             return []
-        return [
-            f"quotas: other bindings of the secret {'/'.join(own.secret)} refer to the quota {_name(quota)} of scope "
+        text = (
+            f"other bindings of the secret {'/'.join(own.secret)} refer to the quota {_name(quota)} of scope "
             "secret, but this one does not, so its clusters and claims will use the account without counting "
             "against that quota"
-        ]
+        )
+        return [field_warning("quotas", text)]
 
     async def _of_total(self, key: str) -> list[str]:
         """Returns the warnings for a new total, which bindings may have listed before it existed."""

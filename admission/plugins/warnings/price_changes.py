@@ -41,5 +41,7 @@ class PriceChangeWarnings:
         before = money_text(change.before, self._currency)
         after = money_text(change.after, self._currency)
         objects = "1 running object" if change.objects == 1 else f"{change.objects:,} running objects"
-        attributes.warnings.append(f"at these prices, {objects} would cost {after} per hour instead of {before}")
+        cost = f"still cost {after} per hour" if after == before else f"cost {after} per hour instead of {before}"
+        attributes.warnings.append(f"at these prices, {objects} would {cost}")
         attributes.warnings.extend(change.warnings())
+        attributes.warnings.extend(change.idle.warnings())

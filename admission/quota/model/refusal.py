@@ -91,12 +91,15 @@ def refusal(
     claim_bound: str | None = None,
     defaulted: Mapping[str, str] | None = None,
     notes: Sequence[str] = (),
+    *,
+    with_advice: bool = True,
 ) -> errors.StatusError:
     """Builds the 403 error for a refused request.
 
     The error has one cause for each exceeded limit or budget in `shortages`, and one for each message in
     `objections`. `claim_bound` is a further objection, if the namespace has too many claims. Each field in
     `defaulted` gets a cause that says where its value came from. `notes` only explain the other causes.
+    `with_advice` ends the message with how a team gets more quota.
     """
     causes = [shortage.cause() for shortage in sorted(shortages, key=lambda found: found.quota)]
     causes += [errors.Cause(OBJECTION, "", text) for text in objections]
@@ -108,5 +111,5 @@ def refusal(
         causes.append(errors.Cause(OBJECTION, CLAIM_COUNT, claim_bound))
         objections = [*objections, claim_bound]
     causes += [errors.Cause(NOTE, "", text) for text in notes]
-    why = refusal_message(shortages, [*objections, *notes], with_advice=True)
+    why = refusal_message(shortages, [*objections, *notes], with_advice=with_advice)
     return errors.forbidden(attributes.resource, attributes.name, why, causes=causes)

@@ -18,6 +18,8 @@ from apis.garden.v1beta1.quotas.budget import WhenSpent
 from apis.garden.v1beta1.quotas.quota_warnings import overrun_effect
 from apis.garden.v1beta1.quotas.refusal_causes import NO_NEXT_STEPS, ExceededLimit, ExhaustedBudget, Shortage
 from apis.meta.abridging import some_of
+from apis.meta.field_errors import go_quote
+from apis.meta.field_warnings import field_warning
 from apis.meta.types.units import to_nano_hours
 
 _MAX_NAMED_GRANTS: Final = 5
@@ -46,6 +48,18 @@ def obstacles(
         )
         return refused + exceeded, [why]
     return refused, []
+
+
+def ways_to_fit(refused: Sequence[Shortage]) -> list[str]:
+    """Returns the advice for a refused change of a binding. Its reader is usually the quota's owner."""
+    if not refused:
+        return []
+    names = " and ".join(sorted({str(shortage.quota) for shortage in refused}))
+    less = ", or the project must use less" if all(isinstance(found, ExceededLimit) for found in refused) else ""
+    raisable = (found for found in refused if isinstance(found, ExceededLimit | ExhaustedBudget))
+    contacts = sorted({go_quote(found.next_steps.contact) for found in raisable if found.next_steps.contact})
+    contact = f" (contact: {', '.join(contacts)})" if contacts else ""
+    return [f"before this change, {names}{contact} must be raised{less}"]
 
 
 def _project_account(accounts: Iterable[QuotaAccount]) -> QuotaAccount | None:
@@ -90,7 +104,7 @@ def entry_warnings(account: QuotaAccount, used: Usage) -> Iterator[str]:
     for shortage in exceeded:
         is_limit = isinstance(shortage, ExceededLimit)
         effect = overrun_effect(WhenSpent.DENY if is_limit or budget is None else budget.when_spent)
-        yield f"quotas: in the quota {shortage.quota}, {_problem(shortage)}. {effect}"
+        yield field_warning("quotas", f"in the quota {shortage.quota}, {_problem(shortage)}. {effect}")
 
 
 def _problem(shortage: Shortage) -> str:
@@ -109,9 +123,12 @@ def removal_warnings(added: Sequence[QuotaView], leaving: Sequence[QuotaAccount]
     for account in leaving:
         quota = account.quota
         if quota.scope not in replaced:
-            yield f"quotas: the quota {quota.ref} was removed, so its limits stop applying to this binding"
+            yield field_warning(
+                "quotas", f"the quota {quota.ref} is removed from this binding, so its limits stop applying"
+            )
         if grants := sorted(account.usage.grants):
-            yield (
-                f"quotas: these grants stay with the quota {quota.ref}, and only apply to bindings that list it: "
-                f"{some_of(grants, _MAX_NAMED_GRANTS)}"
+            yield field_warning(
+                "quotas",
+                f"these grants stay with the quota {quota.ref}, and only apply to bindings that list it: "
+                f"{some_of(grants, _MAX_NAMED_GRANTS)}",
             )

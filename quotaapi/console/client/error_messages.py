@@ -11,10 +11,12 @@ from typing import Final
 
 import aiohttp
 
-from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, shortages_of
+from apis.garden.v1beta1.quotas.refusal_causes import ExhaustedBudget, notes_of, objections_of, shortages_of
 from apis.meta.unstructured import text_at
 from apis.meta.values import Object
+from quotaapi.console.text.display import with_full_stop
 from quotaapi.console.text.names import metric_word
+from quotaapi.console.text.shortages import shortage_text
 from quotaapi.kube.errors import AlreadyExists, Conflict, KubeError, KubeUnavailable, NotFound, Unauthorized
 
 _LABELS: Final = {
@@ -30,7 +32,10 @@ _LABELS: Final = {
     "quotaRef": "Quota",
     "secretBindingRef": "Binding",
     "secretRef": "Account",
+    "whenSpent": "When it is spent",
 }
+_UNLABELLED: Final = ("quotas", "spec.metrics", "spec.budget", "spec.budget.metrics", "spec.namespaceSelector")
+"""Paths that a form may have no single field for. Warnings about them name their subject themselves."""
 _NAMESPACE_FIELDS: Final = ("bindToNamespace", "metadata.namespace")
 
 
@@ -86,6 +91,18 @@ def faults(error: KubeError, server: str, form: Mapping[str, str]) -> list[Fault
     return field_faults(error.causes) or [Fault(error.message), *_spent_amounts(error.causes)]
 
 
+def refusal_faults(error: KubeError) -> list[Fault]:
+    """Describes a refusal by limits or budgets from its causes, for a page. Returns nothing for any other error.
+
+    The refusal's own message has the format of a ResourceQuota's, and its advice is for kubectl.
+    """
+    if not (shortages := shortages_of(error.causes)):
+        return []
+    others = (*objections_of(error.causes), *notes_of(error.causes))
+    sentences = [*map(shortage_text, shortages), *(text[:1].upper() + text[1:] for text in others)]
+    return [Fault(with_full_stop(text)) for text in sentences]
+
+
 def label_of(path: str) -> str:
     """Returns the form label for a field path.
 
@@ -100,6 +117,11 @@ def label_of(path: str) -> str:
         return f"{label if row[2] else 'Price'} in row {int(row[1]) + 1}"
     group = re.search(r"workers\[(\d{1,9})\]\.", path)
     return f"{label} of worker group {int(group[1]) + 1}" if group else label
+
+
+def with_label(warning: str, path: str) -> str:
+    """Puts the label of a field in front of a warning about it. `path` may be empty."""
+    return str(Fault(warning, path)) if path and path not in _UNLABELLED else warning
 
 
 def field_faults(causes: Sequence[Object]) -> list[Fault]:

@@ -27,7 +27,7 @@ from apis.garden.v1beta1.quotas.quotarequest_conditions import outcome_of
 from apis.meta.types.times import parse_rfc3339, time_or_none
 from apis.meta.types.units import ZERO, Nanos
 from quotaapi.console.client.calls import ConsoleError, WriteUnconfirmed
-from quotaapi.console.client.error_messages import faults
+from quotaapi.console.client.error_messages import faults, refusal_faults
 from quotaapi.console.model.bindings import has_access_ended
 from quotaapi.console.model.charged import CLUSTER
 from quotaapi.console.model.grant_effects import more_phrase, more_text
@@ -56,6 +56,7 @@ from quotaapi.console.web.downloads import Download
 from quotaapi.console.web.home import find_home
 from quotaapi.console.web.models.bill_columns import change_text
 from quotaapi.console.web.models.breakdowns import workloads_link
+from quotaapi.console.web.models.budget_fields import WHEN_SPENT_LABELS
 from quotaapi.console.web.models.consequences import no_address_text
 from quotaapi.console.web.models.detail_columns import state_badge
 from quotaapi.console.web.models.fit.needs import limit_texts, machine_facts
@@ -101,10 +102,11 @@ async def render(view: ViewFunction, visit: Visit, *, live: bool) -> str:
 
 def screen_html(screen: Screen, visit: Visit, user: str, *, live: bool) -> str:
     """Renders a view's result as a complete HTML document. `user` is the name to show in the header."""
+    error = visit.error
     return _TEMPLATES.get_template(f"{screen.template}.html").render(
         screen.variables,
         visit=visit,
-        faults=faults(visit.error, visit.visitor.client.server, visit.form) if visit.error else [],
+        faults=(refusal_faults(error) or faults(error, visit.visitor.client.server, visit.form)) if error else [],
         user=user,
         live=live,
         banner=visit.request.app.get(BANNER, ""),
@@ -219,5 +221,9 @@ _TEMPLATES.tests.update(
     counting=is_counting,
 )
 _TEMPLATES.globals.update(
-    CLUSTER=CLUSTER, MAX_MACHINES=MAX_MACHINES, budget_periods=tuple(Period), no_address_text=no_address_text
+    CLUSTER=CLUSTER,
+    MAX_MACHINES=MAX_MACHINES,
+    budget_periods=tuple(Period),
+    no_address_text=no_address_text,
+    WHEN_SPENT_LABELS=WHEN_SPENT_LABELS,
 )

@@ -13,7 +13,7 @@ from apis.garden.v1beta1.gardener.shoot import (
     REGULAR_EXPIRATION,
     SPENT_BUDGETS,
 )
-from apis.meta import affected_objects
+from apis.meta import affected_objects, field_warnings
 from apis.meta.encoding.codec import encode
 from apis.meta.types.times import format_rfc3339
 from quotaapi.cli.kubectl_quota import main as kubectl_quota
@@ -197,9 +197,7 @@ def test_after_a_notice_the_project_keeps_deploying_but_gains_no_time(cluster, p
 
 async def test_kube_apiserver_passes_on_the_digest_and_the_shoots_of_a_dry_run(cluster, project: Project) -> None:
     project.apply_shoot()
-    path = (
-        f"{GROUP_PATH}/namespaces/{project.quota_namespace}/quotas/trial?dryRun=All&{affected_objects.PARAMETER}=true"
-    )
+    path = f"{GROUP_PATH}/namespaces/{project.quota_namespace}/quotas/trial?dryRun=All&{field_warnings.PARAMETER}=true"
     digests = []
 
     async with cluster.session() as session:
@@ -207,7 +205,7 @@ async def test_kube_apiserver_passes_on_the_digest_and_the_shoots_of_a_dry_run(c
             patch = {"spec": {"clusterLifetimeDays": days}}
             async with session.patch(path, json=patch, headers={"Content-Type": MERGE_PATCH}) as response:
                 digests.append(response.headers[affected_objects.EFFECTS_HEADER])
-                (listed,) = (await response.json())[affected_objects.FIELD][0]["items"]
+                (listed,) = (await response.json())[field_warnings.FIELD][-1]["affected"]["items"]
                 assert listed["name"].endswith("/shoot")
 
     assert digests[0] == digests[1] != digests[2]

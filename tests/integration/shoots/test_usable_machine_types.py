@@ -77,9 +77,7 @@ async def test_approving_a_gpu_that_no_allowed_type_has_warns(api: Api, types, r
     answer = await api.request("PUT", "namespaces/garden-dev/quotarequests/request/approval", {"decision": "Grant"})
 
     assert answer.status == 200
-    assert (
-        any(mentions(warning, "garden-trial/quota", "spec.machineTypes", "GPU") for warning in answer.warnings) == warns
-    )
+    assert any(mentions(warning, "garden-trial/quota", "machine types", "GPU") for warning in answer.warnings) == warns
 
 
 async def have_two_accounts(api: Api, share: list[str] | None, total: list[str] | None, *, labelled: bool) -> None:
@@ -139,7 +137,7 @@ async def test_a_grant_only_lists_types_that_the_account_offers(api: Api, share,
 
     answer = await api.request("PUT", "namespaces/garden-dev/quotarequests/request/approval", {"decision": "Grant"})
 
-    (warning,) = (warning for warning in answer.warnings if "spec.machineTypes" in warning)
+    (warning,) = (warning for warning in answer.warnings if "machine types" in warning)
     assert set(re.findall(r"\b(?:gpu|p3|a2)\b", warning)) == listed
     assert "garden-trial/total" not in warning
 

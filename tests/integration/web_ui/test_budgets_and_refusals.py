@@ -222,7 +222,7 @@ def test_a_quota_that_warns_says_which_rules_for_shoots_still_apply(site) -> Non
     quota["spec"]["machineTypes"] = ["small"]
     site.have(quota)
     page = Reader(site.url, ADMIN, "/quotas/platform/shoots/action")
-    page.shows(WARNING, "spec.clusterLifetimeDays")
+    page.shows(WARNING, "Lifetime in days", "Warn")
 
     page.press("Switch to Warn")
 

@@ -244,7 +244,7 @@ def test_the_form_keeps_a_budget_and_extends_it(site, own) -> None:
 
     more = {"Metric of the budget": "pods", "Amount times hours": "5", "Period": "Month"}
     page = edited(site, own, {"Budget in money": "1099.5", **more})
-    page.shows(EFFECT, "spec.budget.metrics[pods]", "spec.metrics")
+    page.shows(EFFECT, "pods budget", "no limit")
     page.press("Save anyway")
 
     assert "1,099.50 a month" in page.text()

@@ -3,6 +3,8 @@
 import re
 from typing import Final
 
+from apis.meta.field_warnings import field_warning
+
 _ONE_ADDRESS: Final = re.compile(r"[\w+-]+([.'][\w+-]+)*@[\w-]+(\.[\w-]+)+|#[\w-]+(\.[\w-]+)*", re.ASCII)
 
 
@@ -13,4 +15,5 @@ def address_warnings(path: str, address: str) -> list[str]:
     """
     if _ONE_ADDRESS.fullmatch(address):
         return []
-    return [f"{path}: alerts may not arrive, because this isn't a plain address such as team@example.com or #channel"]
+    text = "alerts may not arrive, because this isn't a plain address such as team@example.com or #channel"
+    return [field_warning(path, text)]

@@ -7,6 +7,7 @@ from apis.garden.v1beta1.common.amounts import decimal_text, is_size, parsed_nan
 from apis.garden.v1beta1.common.metric_names import COST, is_fixed_name, is_integer_metric
 from apis.meta import field_errors
 from apis.meta.field_errors import FieldError
+from apis.meta.field_warnings import field_warning
 from apis.meta.types.quantity import NANOS, Quantity
 
 FEWEST_BYTES: Final = 2**20
@@ -43,9 +44,13 @@ def amount_warnings(
         elif not (nanos := parsed_nanos(value)):
             continue
         elif Quantity.parse(value).format == "BinarySI" and (is_fixed_name(name) or is_integer_metric(name)):
-            yield f"{field}: {value} means {decimal_text(nanos)}, because {name} is not a size; omit the suffix"
+            yield field_warning(
+                field, f"{value} means {decimal_text(nanos)}, because {name} is not a size; omit the suffix"
+            )
         elif is_budget and name == COST and 0 < nanos < _CENT:
-            yield f"{field}: a budget of {decimal_text(nanos)} is less than a cent; the suffix m means thousandths"
+            yield field_warning(
+                field, f"a budget of {decimal_text(nanos)} is less than a cent; the suffix m means thousandths"
+            )
 
 
 def size_errors(path: str, value: Any) -> Iterator[FieldError]:
@@ -62,4 +67,4 @@ def size_errors(path: str, value: Any) -> Iterator[FieldError]:
 def size_warnings(path: str, value: Any) -> Iterator[str]:
     nanos = parsed_nanos(value)
     if nanos is not None and NANOS <= abs(nanos) < FEWEST_BYTES * NANOS:
-        yield f"{path}: {value} is less than 1Mi; did you forget a suffix such as Gi?"
+        yield field_warning(path, f"{value} is less than 1Mi; did you forget a suffix such as Gi?")

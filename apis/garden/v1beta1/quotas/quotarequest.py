@@ -134,7 +134,7 @@ def _rules(new: Object, old: Object | None) -> Iterator[FieldError]:
         yield field_errors.required("spec.metrics", detail)
     yield from metric_name_errors("spec.metrics", metrics)
     yield from amount_errors("spec.metrics", metrics, {})
-    yield from budget_errors("spec.budget.metrics", budget, instead="omit the metric instead")
+    yield from budget_errors("spec.budget.metrics", budget, instead="to add nothing to this budget, leave it out")
 
 
 def _warnings(new: Object, old: Object | None) -> list[str]:

@@ -106,8 +106,8 @@ async def delete(api: Api, rest: Rest, exchange: Exchange) -> web.StreamResponse
     success = errors.success_status(rest.resource, info.name, uid)
     if exchange.audit is not None:
         exchange.audit.set_status(success)
-    written, affected = transform.split_affected(exchange, written, representation)
-    response = respond.value(exchange, success | affected, representation)
+    written, warnings = transform.split_warnings(exchange, written, representation)
+    response = respond.value(exchange, success | warnings, representation)
     transform.add_effects(response, written)
     return response
 

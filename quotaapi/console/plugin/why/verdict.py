@@ -23,7 +23,7 @@ from apis.meta.types.units import ZERO, Nanos
 from apis.meta.values import Object
 from quotaapi.console.model.resource_quotas import ResourceQuota
 from quotaapi.console.plugin.why.needs import Need, Timing, total_of
-from quotaapi.console.plugin.why.shortages import shortage_text
+from quotaapi.console.text.shortages import shortage_text
 
 
 @dataclass(slots=True)

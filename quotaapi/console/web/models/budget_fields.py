@@ -14,6 +14,11 @@ _AMOUNTS: Final = "spec.budget.metrics["
 _SETTINGS: Final = {"period": Period.MONTH, "whenSpent": WhenSpent.DENY, "gracePeriod": ""}
 """The settings of a budget, with the values that the form shows if there is no budget."""
 DEFAULT_BUDGET_FIELDS: Final = {f"spec.budget.{name}": str(value) for name, value in _SETTINGS.items()}
+WHEN_SPENT_LABELS: Final[Mapping[str, str]] = {
+    WhenSpent.DENY: "Let workloads keep running",
+    WhenSpent.EVICT: "Evict running pods",
+    WhenSpent.EXPIRE: "Delete clusters",
+}
 OTHER_BUDGET: Final = ("spec.budget.other.metric", "spec.budget.other.amount")
 """The two form fields in which the user can enter any other metric and its budget."""
 

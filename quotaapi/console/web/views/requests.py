@@ -205,7 +205,7 @@ def _quota_terms(quotas: DecisionQuotas) -> object:
 async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quotas: DecisionQuotas) -> Review:
     """Stores the decision and redirects, or returns the review that must be confirmed first."""
     path = _approval_path(visit)
-    trial = await visit.call("PUT", path, decision, query=confirming.LISTING_DRY_RUN)
+    trial = await visit.call("PUT", path, decision, query=confirming.DRY_RUN)
     warnings = confirming.effects(trial)
     # The resourceVersion isn't used as a precondition, because a team could then keep its grant forever by
     # constantly changing the request.
@@ -337,7 +337,7 @@ async def withdraw(visit: Visit) -> Screen:
     review = Review("withdraw", confirming.terms_of(request))
     with visit.attempt():
         if is_granted(request):
-            trial = await visit.call("DELETE", path, query=confirming.LISTING_DRY_RUN)
+            trial = await visit.call("DELETE", path, query=confirming.DRY_RUN)
             review = replace(review, effects=confirming.effects(trial), trials=[trial])
         if visit.posted:
             confirming.require_confirmed(visit, review)

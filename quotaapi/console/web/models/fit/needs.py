@@ -43,7 +43,7 @@ class Need:
         return self.of.only_warns or not self.is_enforced
 
     def texts(self) -> dict[str, str]:
-        """Returns the amounts `hard`, `left`, `needs` and `missing`, formatted for display."""
+        """Returns the amounts `hard`, `left`, `needs`, `missing` and `over`. The last is "" within the limit."""
         return _texts(self.of.name, self.of.limit, self.of.used_nanos, self.nanos, self.requested)
 
     def to_ask(self) -> str:
@@ -64,6 +64,7 @@ def limit_texts(limit: ExceededLimit) -> dict[str, str]:
 def _texts(metric: str, hard: Quantity, used: int, needed: int, requested: int = 0) -> dict[str, str]:
     amounts = max(0, hard.nanos - used), needed, max(0, used + needed - hard.nanos - requested)
     texts = dict(zip(("hard", "left", "needs", "missing"), in_one_unit(metric, hard, *amounts), strict=True))
+    texts["over"] = in_one_unit(metric, hard, used - hard.nanos, *amounts)[1] if used > hard.nanos else ""
     # Under a limit such as 100G, the 64Gi that the user has entered would be hard to recognize.
     if texts["needs"].startswith("~") and is_size(metric) and needed % _MEBI == 0:
         texts["needs"] = text_of(needed, "BinarySI")

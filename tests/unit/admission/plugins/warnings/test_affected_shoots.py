@@ -11,7 +11,7 @@ from admission.plugins.warnings.affected_shoots import AffectedShootWarnings
 from admission.quota.model.view_cache import ViewCache
 from apis.garden.v1beta1.quotas.quota import QUOTA
 from apis.garden.v1beta1.quotas.quotarequest import QUOTA_REQUEST
-from apis.meta.affected_objects import ListingWarning
+from apis.meta.field_warnings import as_data
 from quotaapi.quotaserver.existing_shoots import ExistingShootReader
 from tests.helpers.facts import mentions
 from tests.helpers.in_process.registry_rig import USER
@@ -44,9 +44,9 @@ async def test_other_users_only_get_the_count(permission: tuple[str, ...], is_na
     (warning,) = attributes.effects
     assert mentions(warning, "1 existing Shoot", "3 days")
     assert ("secret" in warning, "garden-dev" in warning) == (is_named, is_named)
-    assert isinstance(warning, ListingWarning)
-    assert mentions(warning.affected["message"], "1 existing Shoot")
-    assert ("secret" in str(warning.affected)) == is_named
+    affected = as_data([warning])[0]["affected"]
+    assert mentions(affected["message"], "1 existing Shoot")
+    assert ("secret" in str(affected)) == is_named
 
 
 @pytest.mark.parametrize(
@@ -70,7 +70,7 @@ async def test_the_end_of_a_grant_only_names_shoots_that_the_user_may_list(scope
         await AffectedShootWarnings(shoots, rights, timedelta(1), lambda: trial.world.now).validate(attributes)
 
     (warning,) = attributes.effects
-    assert isinstance(warning, ListingWarning)
+    affected = as_data([warning])[0]["affected"]
     assert mentions(warning, "2 existing Shoots" if scope == "shared" else "1 existing Shoot")
-    said = f"{warning} {warning.affected}"
+    said = f"{warning} {affected}"
     assert ("secret" in said, "hidden" in said) == (is_named, False)

@@ -13,6 +13,7 @@ from apis.garden.v1beta1.metering.meter import METER, RESOURCE_CLAIMS
 from apis.meta.types.quantity import NANOS
 from apis.meta.user import UserInfo
 from apis.meta.values import Object
+from tests.helpers.facts import mentions
 from tests.helpers.objects.builders import a_claim, a_meter
 
 GPU = "requests.nvidia.com/gpu"
@@ -143,3 +144,39 @@ def test_a_clusters_price_changes_only_the_objects_in_that_cluster(cluster: str,
     prices = [a_price("7") | {"cluster": cluster}, a_price("2")]
 
     assert change_of(a_meter(), prices, a_pod({GPU: "1"})).after == after * NANOS
+
+
+class PodsOnNodes(OnePod):
+    """Has a pod on a spot node with an A100, and one on another node with a T4."""
+
+    async def claims(self) -> AsyncIterator[Object]:
+        yield a_pod({GPU: "1", "cost": "5"}, type="a100", spot="true")
+        yield a_pod({GPU: "1", "cost": "1"}, type="t4", spot=None)
+
+
+async def warnings_for_added(price: Object) -> list[str]:
+    old = [a_price("5", type="a100"), a_price("1")]
+    new = a_meter(prices=[old[0], price, old[1]])
+    attributes = UpdateAttributes(METER, "", "pods", UserInfo("operator"), new, a_meter(prices=old), dry_run=True)
+    clusters = AsyncMock()
+    clusters.metering.return_value.meters = {}
+    await Chain(validating=[PriceChangeWarnings(PodsOnNodes(), clusters, OnePod(), "EUR")]).validate(attributes)
+    return attributes.warnings
+
+
+@pytest.mark.parametrize(
+    ("labels", "facts"), [({"type": "T4"}, ["type=a100", "type=t4"]), ({"spot": "true"}, ["1st price", "first"])]
+)
+async def test_a_price_that_no_running_pod_would_pay_gets_the_reason(labels: dict[str, str], facts: list[str]) -> None:
+    estimate, reason = await warnings_for_added(a_price("2", GPU, **labels))
+
+    assert mentions(estimate, "still", "6.00 EUR")
+    assert mentions(reason, "spec.prices[1]", *facts)
+
+
+@pytest.mark.parametrize("labels", [{"type": "t4"}, {"unrecorded": "true"}])
+async def test_a_price_that_a_running_pod_may_pay_is_not_questioned(labels: dict[str, str]) -> None:
+    warnings = await warnings_for_added(a_price("2", GPU, **labels))
+
+    assert mentions(warnings[0], "7.00 EUR", "6.00 EUR")
+    assert not any(mentions(warning, "spec.prices[1]") for warning in warnings)

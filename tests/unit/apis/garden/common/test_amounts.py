@@ -196,8 +196,8 @@ def test_a_quota_without_metrics_causes_a_warning(more: dict[str, Any]) -> None:
     [warning] = warnings(new)
 
     assert mentions(warning, "spec.metrics", "empty")
-    for other_limit in ("clusterLifetimeDays", "machineTypes"):
-        assert mentions(warning, other_limit) == (other_limit in more)
+    for other_limit, words in (("clusterLifetimeDays", "lifetime"), ("machineTypes", "machine types")):
+        assert mentions(warning, words) == (other_limit in more)
     limited = new | {"spec": new["spec"] | {"metrics": {"cpu": "1"}}}
     assert warnings(new, limited) == warnings(new)
     assert warnings(new, new) == []

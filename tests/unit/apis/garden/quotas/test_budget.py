@@ -89,7 +89,7 @@ def test_a_budget_without_a_limit_causes_a_warning_when_it_comes_about() -> None
 
     [warning] = QUOTA.warnings(unlimited, None)
 
-    assert mentions(warning, "spec.budget.metrics[gpus]", "spec.metrics")
+    assert mentions(warning, "spec.budget.metrics[gpus]", "no limit")
     assert warning in QUOTA.warnings(unlimited, limited)
     assert QUOTA.warnings(unlimited, unlimited) == QUOTA.warnings(limited, None) == []
 

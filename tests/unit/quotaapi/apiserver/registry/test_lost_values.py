@@ -183,15 +183,15 @@ async def test_removing_the_lifetime_gets_a_warning_even_without_shoots() -> Non
     assert mentions(warning, "spec.clusterLifetimeDays", "removed")
 
 
-@pytest.mark.parametrize("action", ["Evict", "Expire"])
-async def test_a_budget_that_falls_back_to_deny_gets_a_warning(action) -> None:
+@pytest.mark.parametrize(("action", "effect"), [("Evict", "evicts pods"), ("Expire", "deletes clusters")])
+async def test_a_budget_that_falls_back_to_deny_gets_a_warning(action, effect) -> None:
     budget = {"metrics": {"cpu": "100"}, "whenSpent": action}
     rig = await with_quota(namespaceSelector={"matchLabels": {"team": "a"}}, metrics={"cpu": "4"}, budget=budget)
 
     written = await rig.patch("a", merging({"spec": {"budget": {"whenSpent": None, "gracePeriod": None}}}))
 
     [warning] = written.warnings
-    assert mentions(warning, "spec.budget.whenSpent", action, "Deny")
+    assert mentions(warning, "spec.budget.whenSpent", effect, "only refuses")
     assert not (await rig.patch("a", merging({"spec": {"contact": "ada"}}))).warnings
 
 

@@ -27,7 +27,7 @@ def reasons(capsys: pytest.CaptureFixture[str], reason: str, *causes: Object) ->
         ("cpu", "1500m", "3", "4", "cpu: it needs 1.5, and lab/q has 1 of 4 left."),
         ("memory", "1Ti", "24Gi", "1Ti", "memory: it needs 1024Gi, and lab/q has 1000Gi of 1024Gi left."),
         ("memory", "64Gi", "1200Gi", "1.2Ti", "memory: it needs 64Gi, and lab/q has 28.8Gi of 1228.8Gi left."),
-        ("cost", "0.5", "3", "2", "cost: it needs 0.50, and lab/q has 0.00 of 2.00 left."),
+        ("cost", "0.5", "3", "2", "cost: it needs 0.50, and lab/q is already 1.00 over its limit, at 3.00 of 2.00."),
     ],
 )
 def test_an_exceeded_limit_is_one_sentence_in_one_unit(capsys, metric, needs, used, hard, said) -> None:

@@ -6,7 +6,6 @@ from apis.garden.v1beta1.common.amounts import in_one_unit, money_text
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.quotas.refusal_causes import ExceededLimit, OmittedResource, Shortage, refusal_message
 from apis.meta.types.quantity import Quantity, nanos_of, text_of
-from quotaapi.console.plugin.output.view import Row
 from quotaapi.console.text.names import metric_word
 
 
@@ -22,10 +21,15 @@ def shortage_text(shortage: Shortage, prefix: str = "") -> str:
     row = metric_row(shortage.name, amounts, shortage.currency)
     if not shortage.requested:
         return f"{row['Metric']}: it replaces pods, and {quota} is over its limit, at {row['Used']} of {row['Limit']}."
+    if shortage.used > shortage.limited:
+        overrun = text_of(shortage.used - shortage.limited, shortage.format)
+        over = metric_row(shortage.name, amounts | {"used": overrun}, shortage.currency)["Used"]
+        state = f"is already {over} over its limit, at {row['Used']} of {row['Limit']}"
+        return f"{row['Metric']}: it needs {row['Needs']}, and {quota} {state}."
     return f"{row['Metric']}: it needs {row['Needs']}, and {quota} has {row['Left']} of {row['Limit']} left."
 
 
-def metric_row(metric: str, amounts: Mapping[str, str], currency: str = "") -> Row:
+def metric_row(metric: str, amounts: Mapping[str, str], currency: str = "") -> dict[str, str]:
     """Formats the quantities `requested`, `used` and `hard` of one metric in the same unit."""
     limit = Quantity.parse(amounts["hard"])
     used = nanos_of(amounts["used"])
