@@ -117,7 +117,7 @@ async def _send(visit: Visit, quota: RawAppliedQuota, request: Object) -> Review
     """Creates the QuotaRequest and redirects, or returns the review that the user must confirm first."""
     write = partial(visit.call, "POST", path_of("quotarequests", visit.namespace), request)
     try:
-        warnings = confirming.warnings(await write(query=confirming.DRY_RUN))
+        warnings = confirming.effects(await write(query=confirming.DRY_RUN))
         settings = terms_settings(request["spec"]) | {"Reason": request["spec"]["reason"]}
         review = Review(request, confirming.terms_of(quota), warnings, differences=entered(settings))
         if not confirming.goes_ahead(visit, review):
@@ -245,7 +245,7 @@ def _effects_on_grant(namespace: str, request: RawQuotaRequest, decision: Object
     return effects
 
 
-async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[str]:
+async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list[confirming.Effect]:
     """Does a dry run of granting a quota request in full, and returns the server's warnings."""
     if is_granted(request):
         return []
@@ -256,7 +256,7 @@ async def _warnings_as_requested(visit: Visit, request: RawQuotaRequest) -> list
         # The user may want to grant different terms. If not, they will see this error when they submit the
         # form.
         return []
-    return confirming.warnings(trial)
+    return confirming.effects(trial)
 
 
 def _approval_path(visit: Visit) -> str:
