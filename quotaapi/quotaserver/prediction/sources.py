@@ -13,6 +13,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.apiserver.pacing import Pacer
 from quotaapi.quotaserver.prediction.future import Deadline, Deletion
+from quotaapi.quotaserver.prediction.stored_dates import StoredDates
 from quotaapi.quotaserver.remembered import Remembered
 from storage.interface import Predicate, Reader
 
@@ -44,6 +45,8 @@ class Survey:
     runs_out: Mapping[Ledger, RunsOut] = field(default_factory=dict)
     deletions: Mapping[str, Deletion] = field(default_factory=dict)
     """The earlier of each Shoot's stored and predicted end, by the Shoot's key."""
+    stored: Mapping[int, StoredDates] = field(default_factory=dict)
+    """The dates of the Shoots that expire, by their record's fingerprint. Another thread may read them."""
 
     def is_current(self, now: datetime) -> bool:
         """Reports whether there is a survey that is recent enough to be used."""

@@ -24,6 +24,8 @@ from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, ControllerLoop
 from quotaapi.quotaserver.prediction.future import Deletion, RunningBudget, RunningShoot, predict, runs_out_of
 from quotaapi.quotaserver.prediction.reader import PredictionReader
 from quotaapi.quotaserver.prediction.sources import Ledger, PredictionSources, ledger_of
+from quotaapi.quotaserver.prediction.stored_dates import StoredDates
+from quotaapi.quotaserver.remembered import fingerprint_of
 
 PAUSE_SECONDS: Final = 50.0
 """Together with the survey itself, this keeps its results less than a minute old."""
@@ -90,7 +92,7 @@ async def make_survey(sources: PredictionSources, now: datetime) -> None:
 async def _predict_all(sources: PredictionSources, now: datetime) -> None:
     reader = PredictionReader(sources, now)
     # These come first, so that each of their Shoots is also part of the prediction.
-    deletions = await _stored_deletions(sources, reader)
+    stored, deletions = await _stored_deletions(sources, reader)
     totals: dict[Ledger, Record] = {}
     ledgers: dict[Ledger, list[RunningBudget]] = {}
     shoots: list[tuple[RunningShoot, Sequence[RunningBudget]]] = []
@@ -122,16 +124,20 @@ async def _predict_all(sources: PredictionSources, now: datetime) -> None:
     }
     last.runs_out = {ledger: runs_out_of(budgets) for ledger, budgets in ledgers.items()}
     last.deletions = deletions
+    last.stored = stored
 
 
-async def _stored_deletions(sources: PredictionSources, reader: PredictionReader) -> dict[str, Deletion]:
+async def _stored_deletions(
+    sources: PredictionSources, reader: PredictionReader
+) -> tuple[dict[int, StoredDates], dict[str, Deletion]]:
+    dates = {}
     deletions = {}
     for record in sources.reader.by_index(SHOOT.plural, EXPIRING, EXPIRING):
-        stored = reader.stored(record)
+        stored = dates[fingerprint_of(record)] = reader.stored(record)
         if not stored.is_terminating and (end := reader.stored_end(stored)):
             deletions[record.key] = Deletion(end, stored.binding_key)
         await pause()
-    return deletions
+    return dates, deletions
 
 
 async def _namespaces(sources: PredictionSources, reader: PredictionReader) -> list[str]:
