@@ -17,7 +17,7 @@ const user = new TextEncoder().encode(document.querySelector(".user bdi").title)
 const isAnswer = "posted" in document.body.dataset;
 const hasForm = main.querySelector("form[method=post]") !== null;
 
-let key;
+let key; // unset if this page keeps no copy
 let copy; // the name of this page's copy
 let untouched; // the page as it was loaded, until it is worth a copy
 
@@ -35,6 +35,11 @@ function readKey() {
   const bytes = stored ? Uint8Array.fromHex(stored) : crypto.getRandomValues(new Uint8Array(32));
   if (!stored) setKeyCookie(bytes.toHex());
   return crypto.subtle.importKey("raw", bytes, "AES-GCM", false, ["encrypt", "decrypt"]);
+}
+
+// With the user's name as additional data, decrypting fails for anyone else.
+function cipher(iv) {
+  return { name: "AES-GCM", iv, additionalData: user };
 }
 
 // Returns the page's HTML, with the current state of each field.
@@ -61,7 +66,7 @@ async function keep() {
   if (!text || text === untouched) return;
   untouched = undefined;
   const iv = crypto.getRandomValues(new Uint8Array(12));
-  const sealed = await crypto.subtle.encrypt({ name: "AES-GCM", iv, additionalData: user }, key, new TextEncoder().encode(text));
+  const sealed = await crypto.subtle.encrypt(cipher(iv), key, new TextEncoder().encode(text));
   const others = Object.keys(sessionStorage).filter((name) => name !== copy).sort();
   while (others.length >= MAX_COPIES) sessionStorage.removeItem(others.shift());
   while (!tryToStore(copy, `${iv.toBase64()} ${new Uint8Array(sealed).toBase64()}`) && others.length) {
@@ -83,7 +88,7 @@ async function restore() {
   if (!stored || document.body.dataset.status !== "200") return;
   const [iv, sealed] = stored.split(" ").map((text) => Uint8Array.fromBase64(text));
   // This fails if the copy is from before a sign-out, or belongs to someone else.
-  const text = await crypto.subtle.decrypt({ name: "AES-GCM", iv, additionalData: user }, key, sealed).catch(() => null);
+  const text = await crypto.subtle.decrypt(cipher(iv), key, sealed).catch(() => null);
   if (!text) return;
   main.innerHTML = new TextDecoder().decode(text);
   document.getElementById("restored").hidden = false;
@@ -92,7 +97,8 @@ async function restore() {
 async function start({ persisted }) {
   const { type } = performance.getEntriesByType("navigation")[0];
   // Reloading an answer would otherwise empty its form.
-  const isReturn = history.state?.copy && (persisted || type === "back_forward" || (type === "reload" && history.state.isAnswer));
+  const isReloadedAnswer = type === "reload" && history.state?.isAnswer;
+  const isReturn = history.state?.copy && (persisted || type === "back_forward" || isReloadedAnswer);
   if (!(isReturn || hasForm)) return;
   // This also makes the browser forget what was posted, so that it fetches the address instead of showing an error.
   if (!isReturn) history.replaceState({ copy: copyName(), isAnswer }, "");
