@@ -3,7 +3,7 @@
 from typing import Final, NotRequired, TypedDict
 
 EFFECTS_HEADER: Final = "Quotaapi-Effects"
-"""The response header with which a client can compare what two dry runs of an update would do to existing objects.
+"""The response header with which a client can compare what two dry runs of a write would do to existing objects.
 
 It has digests, separated by spaces. The first is that of this dry run. The others are those that a later dry run gets
 if nothing has happened except that some of the objects have expired.

@@ -64,9 +64,7 @@ async def delete(
             same = newest.mod_revision == record.mod_revision
             with WarningsOnFailure(attributes.warnings):
                 written = await _commit(store, newest, attributes if same else await removal(newest), options)
-            if written is not None and attributes.effect_digests:
-                written = replace(written, effect_digests=tuple(attributes.effect_digests))
-            return None if written is None else written.warned(attributes.warnings)
+            return None if written is None else written.warned(attributes.warnings, attributes.effect_digests)
 
         return commit
 

@@ -192,6 +192,27 @@ def test_a_correction_that_uses_up_a_budget_names_the_clusters(site, clock, is_u
     project.wait_for_deadline()
 
 
+@pytest.mark.parametrize("change", ["correction", "new quota"])
+def test_a_confirmation_does_not_cover_a_cluster_that_its_review_lacked(site, clock, change: str) -> None:
+    project = Project(site, clock, budget=8)
+    if change == "correction":
+        page = Reader(site.url, ADMIN, f"/bill/correction?namespace={project.name}&date={clock.now:%F}")
+        page.fill({"Type": "charge", "Amount": "2", "Reason": "A gap."})
+        review, confirm = "Review the correction", "Add the correction"
+    else:
+        site.cluster.add_namespace(project.name, labels={"team": project.name})
+        page = Reader(site.url, ADMIN, f"/quotas/new?namespace={HOME}")
+        page.fill({"Name": f"over-{project.name}", "Labels of the namespaces": f"team={project.name}"})
+        page.fill({"Budget in money": "5", "When it is spent": "Expire"})
+        review, confirm = "Continue", "Create this quota"
+    wait_until(lambda: page.press(review) or page.texts(CLUSTERS))
+    site.have(a_shoot("second", namespace=project.name))
+
+    page.press(confirm)
+
+    assert {text.split()[0] for text in page.texts(CLUSTERS)} == {f"{project.name}/second", f"{project.name}/shoot"}
+
+
 def test_a_review_lists_all_the_clusters(site, clock) -> None:
     project = Project(site, clock, budget=100_000)
     names = [f"cluster-with-a-long-name-{number}" for number in range(63)]
