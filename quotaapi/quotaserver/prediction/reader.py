@@ -4,12 +4,14 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
+from admission.quota.model.budget_status import expiring_metrics
 from admission.quota.model.charge_targets import usage_key
 from admission.quota.model.spending import millis_of, spending_of
 from admission.quota.model.usage import Usage, add, decode, rate_of
 from admission.quota.model.views import QuotaView
 from apis.garden.storage_keys import namespace_ledger_key, object_key, resource_prefix, split_object_key
 from apis.garden.v1beta1.common.metric_names import COST
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.shoot import SHOOT
 from apis.garden.v1beta1.metering.claim_owners import OWNER_INDEX, Owner
 from apis.garden.v1beta1.metering.quotaclaim import QUOTA_CLAIM
@@ -52,6 +54,9 @@ class PredictionReader:
         if dates is None:
             dates = stored_dates(record.object())
             self._sources.stored_ends.put(None, record.key, dates, _STORED_DATES_BYTES, fingerprint)
+        if dates.deadlines:
+            kept = {ref: time for ref, time in dates.deadlines.items() if not self._has_budget_again(record, ref)}
+            return dates._replace(deadlines=kept)
         return dates
 
     def stored_end(self, stored: StoredDates) -> End | None:
@@ -99,7 +104,7 @@ class PredictionReader:
     def budgets(self, quota: Record, namespace: str) -> list[RunningBudget]:
         """Returns each metric of the budget that a namespace's Shoots spend under a quota."""
         view = self._sources.views.quota(quota)
-        ledger = quota if view.scope.has_total else self._sources.reader.by_key(usage_key(namespace, *view.ref))
+        ledger = self._ledger(quota, namespace)
         if view.budget is None or ledger is None or (spending := spending_of(ledger.header)) is None:
             return []
         current = spending.advanced(millis_of(self._now)).for_quota(view.uid)
@@ -122,6 +127,17 @@ class PredictionReader:
             )
             for limit in view.budget.limits
         ]
+
+    def _ledger(self, quota: Record, namespace: str) -> Record | None:
+        view = self._sources.views.quota(quota)
+        return quota if view.scope.has_total else self._sources.reader.by_key(usage_key(namespace, *view.ref))
+
+    def _has_budget_again(self, shoot: Record, ref: QuotaRef) -> bool:
+        """Reports whether a budget has renewed or been raised, so that the leader is about to withdraw its deadline."""
+        quota = self._sources.reader.by_key(ref.key)
+        if quota is None or (ledger := self._ledger(quota, split_object_key(shoot.key)[1])) is None:
+            return False
+        return not expiring_metrics(self._sources.views.quota(quota), ledger.header, millis_of(self._now))
 
     async def _rate(self, shoot: Record, stored: StoredDates) -> Usage:
         """Returns what a Shoot and the claims inside it spend per hour, of `cost` and of its budgets' metrics."""

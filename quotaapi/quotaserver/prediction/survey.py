@@ -80,6 +80,8 @@ def _terms(sources: PredictionSources, total: Record, now: datetime) -> object:
 
 async def make_survey(sources: PredictionSources, now: datetime) -> None:
     """Replaces the fields of `sources.survey`. The caller holds its lock. Raises Unavailable."""
+    if not sources.reader.synced:
+        raise Unavailable("the watch cache has not been loaded")
     # A survey's objects have no cycles, but there are so many that they would set off the garbage collector. With
     # 10,000 Shoots, that held up writes for 30 ms in each survey, and for 250 ms in every tenth or so.
     gc.disable()

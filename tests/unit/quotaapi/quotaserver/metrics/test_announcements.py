@@ -113,8 +113,9 @@ async def test_a_deadline_after_the_months_end_is_not_announced(world: World, de
     annotations = postponed["metadata"]["annotations"]
     annotations[SPENT_BUDGETS] = f"garden-trial/monthly={annotations[EXPIRATION]}"
     annotations[REGULAR_EXPIRATION] = format_rfc3339(START + timedelta(hours=90))
-    await world.have(share("monthly", budget=expiring(1000, "Month")), addressed("one", "one@x", quotas=["monthly"]))
+    await world.have(share("monthly", budget=expiring(10, "Month")), addressed("one", "one@x", quotas=["monthly"]))
     await world.have(postponed)
+    world.wait(hours=10)
 
     assert await for_projects(world) == [(after(announced),)]
     assert await series(world, "shoot_next_expiration_timestamp_seconds") == [(after(announced),)]

@@ -4,11 +4,15 @@ import asyncio
 import gc
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from datetime import datetime, timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from apis.garden.storage_keys import object_key, resource_prefix
+from apis.garden.v1beta1.reports.usagereport import EndReason
+from apis.meta.storage.transaction import Unavailable
 from apis.meta.types.times import parse_rfc3339
 from quotaapi.quotaserver.prediction import survey
 from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
@@ -165,3 +169,32 @@ async def test_the_alerts_get_each_clusters_prediction(trial: Trial, when_spent:
         for name in projects
     }
     assert found.object_count == 2 + len(projects)  # It reads both bindings, but only the Shoots under a budget.
+
+
+async def test_a_postponed_deadline_ends_with_the_month_even_before_the_leader_withdraws_it(trial: Trial) -> None:
+    """February begins after two and a half days, and the other project spends nothing."""
+    await trial.world.delete("shoots", "other", "shoot")
+    await trial.edit_quota("total", budget={"metrics": {"cost": "24"}, "period": "Month", "whenSpent": "Expire"})
+    await trial.wait(1)
+    await trial.set_date(4)
+
+    await trial.be_away(2)
+
+    assert await trial.dates() == {"shoot": 4}
+    async with surveying(trial):
+        ((end, _),) = trial.world.registry.sources.survey.deletions.values()
+    assert (end.time, end.reason) == (trial.world.now + (12 + 24) * HOUR, EndReason.BUDGET_RUNNING_OUT)
+
+
+async def test_a_request_before_the_cache_is_loaded_leaves_no_empty_survey(trial: Trial) -> None:
+    """The metrics would call it complete, which ends all announcements, so that their messages are sent again."""
+    await trial.dates()
+    loaded = trial.world.registry.sources
+    (total,) = (record for record in loaded.cached(resource_prefix("quotas")) if record.key.endswith("/total"))
+    empty = Mock(synced=False, by_index=Mock(return_value=[]), index_values=Mock(return_value=[]))
+    sources = replace(loaded, reader=empty)
+
+    with pytest.raises(Unavailable):
+        await survey.survey_unless_known(sources, total, trial.world.now)
+
+    assert not sources.survey.is_current(trial.world.now)
