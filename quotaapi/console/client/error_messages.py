@@ -127,10 +127,11 @@ def with_label(warning: str, path: str) -> str:
 def field_faults(causes: Sequence[Object]) -> list[Fault]:
     """Returns a Fault for each cause of a Status that is a field error.
 
-    Long field paths are truncated, because a webhook can send any text.
+    Long field paths are truncated, because a webhook can send any text. The API's word "Forbidden" is left out,
+    because it reads like a missing permission.
     """
     return [
-        Fault(text_at(cause, "message"), text_at(cause, "field")[:1000])
+        Fault(text_at(cause, "message").removeprefix("Forbidden: "), text_at(cause, "field")[:1000])
         for cause in causes
         if text_at(cause, "message") and (text_at(cause, "reason") or "FieldValue").startswith("FieldValue")
     ]

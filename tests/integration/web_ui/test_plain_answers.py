@@ -162,6 +162,18 @@ def test_a_requests_money_has_separators_and_its_currency(site, home, namespace,
     page.shows("dd", "1,500.00 EUR")
     assert site.plugin(ADMIN, "approve", f"{namespace}/more", "--yes") == 0
     assert mentions(" ".join(capsys.readouterr().err.split()), *amounts)
+    page.open(f"/requests/{namespace}/more")
+    page.press("Take back")
+    page.shows(EFFECT, "takes back", "1,500.00 EUR")
+
+
+def test_a_setting_without_effect_is_not_called_forbidden(site, home, namespace) -> None:
+    page = Reader(site.url, ADMIN, f"/quotas/{home}/share/edit")
+    page.fill({"Budget in EUR": "5", "Period": "Day", "When it is spent": "Expire"})
+
+    page.press("Save")
+
+    page.shows(ERROR, "When it is spent: clusters are deleted", "longer period")
 
 
 def test_approving_again_shows_the_change_from_the_present_limits(site, home, namespace, capsys) -> None:

@@ -216,7 +216,7 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quot
         confirming.require_unchanged(visit, _quota_terms(quotas), otherwise=changed)
     effects = [] if confirming.has_seen(visit.form, "version", warnings) else warnings
     if is_granted(request):
-        effects += _effects_on_grant(visit.namespace, request, decision)
+        effects += _effects_on_grant(visit, request, decision)
     granted = granted_terms(decision, request) if decision["decision"] == GRANT else {}
     raised = increases(request, granted, quotas.applied, quotas.unapplied)
     effects += [increase.shortfall for increase in raised if increase.shortfall]
@@ -228,14 +228,14 @@ async def _decide(visit: Visit, request: RawQuotaRequest, decision: Object, quot
     raise web.HTTPSeeOther(f"{visit.request.path}?done=decided")
 
 
-def _effects_on_grant(namespace: str, request: RawQuotaRequest, decision: Object) -> list[str]:
+def _effects_on_grant(visit: Visit, request: RawQuotaRequest, decision: Object) -> list[str]:
     """Describes what a decision does to the request's existing grant."""
     old = _offered(request)
     new = granted_terms(decision, request) if decision["decision"] == GRANT else {}
     action = "replaces" if new else "takes back"
-    effects = [f"This {action} what {namespace} was granted: {with_end(more_text(old), old)}."]
+    effects = [f"This {action} what {visit.namespace} was granted: {with_end(more_text(old, visit.currency), old)}."]
     if new:
-        effects.append(f"The new grant is {with_end(more_text(new), new)}.")
+        effects.append(f"The new grant is {with_end(more_text(new, visit.currency), new)}.")
     if any(
         nanos_of(dict_at(new, *path).get(metric, "0")) < nanos_of(amount)
         for path in (("metrics",), ("budget", "metrics"))
