@@ -212,7 +212,7 @@ def test_hostile_choices_are_ignored_or_refused(site) -> None:
     month = Reader(site.url, ADMIN, f"/bill?month={text}")
 
     assert "Cost per day" in chosen.text("history")
-    assert len(list(chosen.page.iter("script"))) == 1
+    assert [script.get("src") for script in chosen.page.iter("script")] == ["/static/ui.js", "/static/back.js"]
     assert month.status == 400
     month.shows(ERROR, "month")
 

@@ -153,7 +153,7 @@ def test_a_binding_cannot_move_its_charges_to_a_spent_budget(simulator: QuotaSim
     simulator.now += timedelta(hours=5)
     simulator.put(a_binding())
 
-    with raises_status(403, causes=[("garden-trial/quota[cpu]", "BudgetSpent")]):
+    with raises_status(403, causes=[("garden-trial/quota[cpu]", "BudgetSpent"), ("", "Note")]):
         simulator.put(a_binding(quotas=["quota"]))
 
 
