@@ -12,6 +12,7 @@ that a client can choose freely.
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import compress
 from typing import Final, Literal
 
 from prometheus_client import Counter, Gauge, Histogram, Metric, disable_created_metrics, generate_latest
@@ -61,6 +62,13 @@ class Declaration:
         family = family_type(self.name, self.help, labels=self.labels)
         for labels, value in values.items():
             family.add_metric(labels, value)
+        return family
+
+    def sparse[L: Labels](self, values: Mapping[L, float]) -> Metric:
+        """Like `by`, for a gauge. It omits the empty labels, which Prometheus ignores, because each takes time."""
+        family = GaugeMetricFamily(self.name, self.help)
+        for labels, value in values.items():
+            family.add_sample(self.name, dict(compress(zip(self.labels, labels, strict=True), labels)), value)
         return family
 
 

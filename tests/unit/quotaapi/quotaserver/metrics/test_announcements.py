@@ -61,7 +61,7 @@ async def series(world: World, name: str, *labels: str, surveys: bool = True) ->
         await make_survey(sources, world.now)
     families = expiration_metrics(sources.reader, sources.views, sources.survey, world.now)
     (family,) = (family for family in families if family.name == f"quotaapi_{name}")
-    return sorted((*(sample.labels[label] for label in labels), sample.value) for sample in family.samples)
+    return sorted((*(sample.labels.get(label, "") for label in labels), sample.value) for sample in family.samples)
 
 
 async def for_projects(world: World, *labels: str) -> list[tuple]:
