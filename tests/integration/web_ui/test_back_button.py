@@ -48,6 +48,10 @@ def gets_back(browser: Browser, typed: dict[str, str]) -> None:
 def any_browser(request: pytest.FixtureRequest) -> Iterator[Browser]:
     """A browser that fetches pages again, and one that keeps some of them in memory."""
     browser: Browser = request.getfixturevalue(request.param)
+    # Other modules share `the_browser`, and may have left it in another mode.
+    browser.keyboard = False
+    browser.emulate()
+    browser.forget_visitor()
     yield browser
     browser.open("about:blank")
 

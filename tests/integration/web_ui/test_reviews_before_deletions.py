@@ -51,6 +51,7 @@ class Project:
         for number in range(grants):
             site.have(a_request(name=f"grant-{number}", namespace=self.name, quota=self.name, budget={"cost": "100"}))
             self.call("PUT", f"quotarequests/grant-{number}/approval", {"decision": "Grant"})
+        self.first_day = f"{clock.now:%F}"
         self.wait(hours=6)
 
     def wait(self, hours: int) -> None:
@@ -172,13 +173,12 @@ def test_other_clients_get_the_same_warning(site, clock, capsys, client: str) ->
 @pytest.mark.parametrize("is_undo", [False, True])
 def test_a_correction_that_uses_up_a_budget_names_the_clusters(site, clock, is_undo: bool) -> None:
     project = Project(site, clock, budget=8)
-    today = f"{clock.now:%F}"
     if is_undo:
         site.have(a_correction(project.name, project.name, f"{clock.now:%Y-%m}", {"cost": "-5"}))
         project.wait(hours=6)
         page = Reader(site.url, ADMIN, f"/bill/correction?undoes={project.name}")
     else:
-        page = Reader(site.url, ADMIN, f"/bill/correction?namespace={project.name}&date={today}")
+        page = Reader(site.url, ADMIN, f"/bill/correction?namespace={project.name}&date={project.first_day}")
         page.fill({"Type": "charge", "Amount": "1", "Reason": "A gap."})
         page.press("Review the correction")
         assert page.texts(CLUSTERS) == []
@@ -196,7 +196,7 @@ def test_a_correction_that_uses_up_a_budget_names_the_clusters(site, clock, is_u
 def test_a_confirmation_does_not_cover_a_cluster_that_its_review_lacked(site, clock, change: str) -> None:
     project = Project(site, clock, budget=8)
     if change == "correction":
-        page = Reader(site.url, ADMIN, f"/bill/correction?namespace={project.name}&date={clock.now:%F}")
+        page = Reader(site.url, ADMIN, f"/bill/correction?namespace={project.name}&date={project.first_day}")
         page.fill({"Type": "charge", "Amount": "2", "Reason": "A gap."})
         review, confirm = "Review the correction", "Add the correction"
     else:
