@@ -116,7 +116,7 @@ def test_a_warning_of_the_api_comes_before_the_write(site, home) -> None:
     page.fill({"Name": "tiny", "memory": "200"})
     page.press("Create")
 
-    page.shows(EFFECT, "spec.metrics[memory]", 200, "Gi")
+    page.shows(EFFECT, "Warning: memory:", 200, "Gi")
     assert site.api("GET", f"namespaces/{home}/quotas/tiny").status_code == 404
 
 
