@@ -39,7 +39,7 @@ class Site:
 
     Both run until the ExitStack `running` is closed. etcd starts with a copy of the data directory `data`, if there is
     one. `figures` collects the measurements by name, with one value for each round. `environment` has variables for
-    the server and for each `command`.
+    the server and for each `command`, and `flags` are the server's.
     """
 
     def __init__(
@@ -50,6 +50,7 @@ class Site:
         namespaces: Sequence[Object] = (),
         data: Path | None = None,
         environment: Mapping[str, str] | None = None,
+        flags: Sequence[str] = (),
     ) -> None:
         self.name = name
         self.figures: dict[str, list[float]] = defaultdict(list)
@@ -58,6 +59,7 @@ class Site:
         self._running = running
         self._namespaces = namespaces
         self._environment = environment or {}
+        self._flags = (*_SERVER_FLAGS, *flags)
         self._cluster: RegisteredCluster | None = None
         self.etcd = running.enter_context(servers.etcd(past_days.ETCD_FLAGS, data=data))
         self._serving = running.enter_context(ExitStack())
@@ -182,14 +184,14 @@ class Site:
     def _serve(self, *flags: str) -> Server:
         if self._cluster:
             return self._serving.enter_context(
-                self._cluster.serving(self.name, (*_SERVER_FLAGS, *flags), self._environment)
+                self._cluster.serving(self.name, (*self._flags, *flags), self._environment)
             )
         server = servers.quotaapi_on(
             self.etcd,
             self.name,
             self._checkout,
             self._namespaces,
-            flags=(*_SERVER_FLAGS, *flags),
+            flags=(*self._flags, *flags),
             environment=self._environment,
         )
         return self._serving.enter_context(server)

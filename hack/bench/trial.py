@@ -13,7 +13,16 @@ from hack.bench.members import API
 from hack.bench.registered_cluster import ADMINISTRATOR, Person, RegisteredCluster
 from hack.bench.report import Table, say
 from hack.bench.site import Site
-from hack.bench.trial_program import ACCOUNT, FIRST_PROJECT, PROFILE_PATH, SHARE, SPONSOR, TOTAL, TrialProgram
+from hack.bench.trial_program import (
+    ACCOUNT,
+    FIRST_PROJECT,
+    PROFILE_PATH,
+    SERVER_FLAGS,
+    SHARE,
+    SPONSOR,
+    TOTAL,
+    TrialProgram,
+)
 from hack.bench.views import Views
 from hack.bench.workloads import Write
 
@@ -67,7 +76,7 @@ def install(program: TrialProgram, data: Path, checkouts: Mapping[str, Path], ru
     """Starts each checkout behind a kube-apiserver, with a copy of the program's `data`."""
 
     def start(name: str, stack: ExitStack) -> Site:
-        site = Site(name, checkouts[name], stack, program.manifests(), data, program.environment)
+        site = Site(name, checkouts[name], stack, program.manifests(), data, program.environment, SERVER_FLAGS)
         site.join(RegisteredCluster).bind(_MEMBER, "quotaapi:view", _MEMBER.home)
         return site
 

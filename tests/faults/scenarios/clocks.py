@@ -31,6 +31,8 @@ async def clock_jumps(bounds: Bounds) -> None:
             "FAKETIME_TIMESTAMP_FILE": str(shift),
             "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            "FAKETIME_FORCE_MONOTONIC_FIX": "0",
+            "NO_FAKE_STAT": "1",
         }
         async with one_etcd() as etcd, rig(etcd.endpoint, bounds, replicas=2, environment=environment) as running:
             api = running.apis[0]
