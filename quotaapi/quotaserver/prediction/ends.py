@@ -1,6 +1,6 @@
 """Answers one request's questions about the future. It only reads the watch cache.
 
-A namespace's own budgets are predicted for each request, and the totals are taken from the survey.
+A namespace's own budgets are always predicted from their current state, and the totals are taken from the survey.
 """
 
 from collections.abc import Mapping, Sequence
@@ -16,8 +16,8 @@ from apis.meta.values import Object
 from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.prediction.future import Deadline, End, RunningShoot, predict, runs_out_of
 from quotaapi.quotaserver.prediction.reader import PredictionReader
-from quotaapi.quotaserver.prediction.sources import PredictionSources, ledger_of
-from quotaapi.quotaserver.prediction.survey import survey_unless_known
+from quotaapi.quotaserver.prediction.sources import Prediction, PredictionSources, ledger_of
+from quotaapi.quotaserver.prediction.survey import survey_unless_known, surveyed
 
 
 class _Total(NamedTuple):
@@ -26,15 +26,17 @@ class _Total(NamedTuple):
 
 
 class _Predictor:
-    def __init__(self, sources: PredictionSources, now: datetime, *, only_expire: bool) -> None:
-        self.reader = PredictionReader(sources, now, only_expire=only_expire)
+    def __init__(self, sources: PredictionSources, now: datetime) -> None:
+        self.reader = PredictionReader(sources, now)
         self._sources = sources
         self._now = now
         self._totals: dict[str, _Total] = {}
         self._has_surveyed = False
 
-    async def namespace(self, namespace: str) -> tuple[Sequence[RunningShoot], Mapping[str, RunsOut]]:
-        """Returns a namespace's Shoots, and when each of its shares runs out, by the quota's key."""
+    async def namespace(self, namespace: str) -> Prediction:
+        if known := surveyed(self._sources, self.reader, namespace, self._now):
+            await pause()
+            return known
         shoots = await self.reader.shoots(namespace)
         shares = {}
         deadlines = {}
@@ -50,7 +52,7 @@ class _Predictor:
             await pause()
         if shares:
             await predict(self.reader.with_budgets(shoots, shares), self._now, self._sources.lifetime_grace)
-        return shoots, {key: runs_out_of(budgets) for key, budgets in shares.items()}
+        return Prediction(shoots, {key: runs_out_of(budgets) for key, budgets in shares.items()})
 
     async def total(self, quota: Record) -> _Total:
         if quota.key not in self._totals:
@@ -69,28 +71,29 @@ class Ends:
     """
 
     def __init__(self, sources: PredictionSources, now: datetime) -> None:
-        self._predictor = _Predictor(sources, now, only_expire=True)
+        self._predictor = _Predictor(sources, now)
         self._reader = self._predictor.reader
-        self._by_namespace: dict[str, Mapping[str, End | None]] = {}
+        self._predicted: dict[str, RunningShoot] = {}
 
     def is_terminating(self, record: Record) -> bool:
         """Reports whether a Shoot or a claim is being deleted, without decoding it again."""
-        return self._reader.stored(record).is_terminating
+        return (self._predicted.get(record.key) or self._reader.stored(record)).is_terminating
 
     async def of(self, record: Record) -> End | None:
         """Returns the end of a Shoot or a claim, or None if it has none."""
+        if shoot := self._predicted.get(record.key):
+            return shoot.end
         stored = self._reader.stored(record)
         if stored.binding_key and self._reader.predicted_quotas(stored.binding_key):
             _, namespace, _ = split_object_key(record.key)
-            if namespace not in self._by_namespace:
-                self._by_namespace[namespace] = {shoot.key: shoot.end for shoot in await self.shoots(namespace)}
+            self._predicted |= {shoot.key: shoot for shoot in await self.shoots(namespace)}
             # The namespace isn't read at the same moment as the record, so it may lack this Shoot.
-            if record.key in self._by_namespace[namespace]:
-                return self._by_namespace[namespace][record.key]
+            if shoot := self._predicted.get(record.key):
+                return shoot.end
         return self._reader.stored_end(stored)
 
     async def shoots(self, namespace: str) -> Sequence[RunningShoot]:
-        """Returns a namespace's Shoots, each with its end and with what it spends until then."""
+        """Returns a namespace's Shoots, each with its end and its rate. The caller must not modify them."""
         shoots, _ = await self._predictor.namespace(namespace)
         return shoots
 
@@ -100,7 +103,7 @@ class BudgetEnds:
 
     def __init__(self, sources: PredictionSources, now: datetime) -> None:
         self._views = sources.views
-        self._predictor = _Predictor(sources, now, only_expire=False)
+        self._predictor = _Predictor(sources, now)
         self._by_namespace: dict[str, Mapping[str, RunsOut]] = {}
 
     async def added_to(self, obj: Object, quota: Record) -> Object:

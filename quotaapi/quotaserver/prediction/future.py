@@ -130,7 +130,7 @@ class RunningBudget:
             self._renewals += 1
             self._renews_at = self._next_renewal()
             self.spent = ZERO
-        renews_at = self._renews_at if self._renewals < MAX_RENEWALS else _NEVER
+        renews_at = self._renews_at if self._renewals < MAX_RENEWALS and self._may_delete_later(grace) else _NEVER
         grants = [(amount, ends) for amount, ends in self.grants if ends is None or ends > self.at]
         left = sum((amount for amount, _ in grants), self.amount) - self.spent
         if left <= 0:
@@ -140,6 +140,14 @@ class RunningBudget:
         runs_out = self.at - (-left // self.rate) if self.rate else _NEVER
         again = min((runs_out, *(ends for _, ends in grants if ends is not None)))
         return None, again if again < self._renews_at else renews_at
+
+    def _may_delete_later(self, grace: timedelta) -> bool:
+        """Reports whether a later period may set a deadline. The rate never rises, and grants only add to a budget."""
+        if not self.deletes or (days := self.period.fewest_days) is None:
+            return False
+        # No period varies more than a month does, and deadlines are rounded down to seconds.
+        millis = (timedelta(days * 31 // 28, seconds=1) - grace) // timedelta(milliseconds=1)
+        return millis > 0 and spent_during(self.rate, millis) >= self.amount
 
     def _advance(self, at: int) -> None:
         if at > self.at:
@@ -164,6 +172,13 @@ class RunningBudget:
 def runs_out_of(budgets: Iterable[RunningBudget]) -> RunsOut:
     """Returns when each metric of a ledger's budget runs out, after `predict`."""
     return {budget.metric: budget.runs_out for budget in budgets}
+
+
+def first_event(shoots: Iterable[RunningShoot], runs_out: Iterable[RunsOut], now: datetime) -> int:
+    """Returns when the first Shoot is gone or the first budget runs out. Until then, time changes no prediction."""
+    gone = (shoot.gone_at(now) for shoot in shoots)
+    spent = (millis_of(time) for of_ledger in runs_out for time in of_ledger.values() if time)
+    return min((*filter(None, gone), *spent), default=_NEVER)
 
 
 async def predict(
@@ -204,7 +219,7 @@ class _Future:
             at, _, subject = heappop(self._events)
             if isinstance(subject, RunningShoot):
                 self._end(subject, at)
-            elif subject.may_run_out or (subject.deletes and self._shoots[subject]):
+            elif subject.may_run_out or any(subject.metric in shoot.charged for shoot in self._shoots[subject]):
                 await self._check(subject, at)
             await pause()
 

@@ -1,7 +1,10 @@
 """Reads the Shoots and budgets that `future.py` needs from the watch cache."""
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from functools import cache
+from operator import is_
 from typing import Final
 
 from admission.quota.model.budget_status import expiring_metrics
@@ -25,7 +28,7 @@ from apis.meta.unstructured import text_at
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.prediction.future import End, RunningBudget, RunningShoot
-from quotaapi.quotaserver.prediction.sources import PredictionSources
+from quotaapi.quotaserver.prediction.sources import Inputs, PredictionSources
 from quotaapi.quotaserver.prediction.stored_dates import StoredDates, stored_dates
 from quotaapi.quotaserver.remembered import fingerprint_of
 
@@ -33,19 +36,36 @@ _STORED_DATES_BYTES: Final = 800
 
 
 class PredictionReader:
-    """Reads for one report or one survey. It looks at each binding only once.
+    """Reads for one report or one survey. It looks at each binding and each quota only once.
 
-    `object_count` is the number of bindings, Shoots and claims inside them that it has read. With `only_expire`, it
-    leaves out the budgets that delete no Shoot.
+    `object_count` is the number of bindings, Shoots, claims inside them and metrics of budgets that it has read.
+    `inputs` has what it has read for each namespace. A new Shoot or a claim isn't there, but changes the ledgers.
     """
 
-    def __init__(self, sources: PredictionSources, now: datetime, *, only_expire: bool = False) -> None:
+    def __init__(self, sources: PredictionSources, now: datetime) -> None:
         self.object_count = 0
-        self._only_expire = only_expire
+        self.inputs = defaultdict[str, Inputs](lambda: Inputs({}, {}))
         self._sources = sources
         self._now = now
+        self._read_quota = cache(sources.reader.by_key)
         self._predicted: dict[str, Sequence[Record]] = {}
         self._wanted: dict[str, frozenset[str]] = {}
+        self._terms: dict[str, object] = {}
+
+    def terms(self, quota_key: str) -> object:
+        """Returns what an edit, a grant, a Correction or a renewal changes about the budget in a Quota's record."""
+        if quota_key not in self._terms and (quota := self._read_quota(quota_key)):
+            view = self._sources.views.quota(quota)
+            renewal = view.budget.period.renewal(self._now) if view.budget else None
+            corrected = (quota.header.spending or {}).get("corrected")
+            self._terms[quota_key] = view.uid, view.budget, renewal, quota.header.grants, corrected
+        return self._terms.get(quota_key)
+
+    def is_unchanged(self, inputs: Inputs) -> bool:
+        """Reports whether the watch cache still has the inputs of another reader."""
+        current = map(self._sources.reader.by_key, inputs.records)
+        has_records = all(map(is_, current, inputs.records.values(), strict=True))
+        return has_records and all(self.terms(key) == terms for key, terms in inputs.terms.items())
 
     def stored(self, record: Record) -> StoredDates:
         """Reads a Shoot or a claim, and remembers the result, because each page of a report looks at every object."""
@@ -85,8 +105,10 @@ class PredictionReader:
 
     async def shoots(self, namespace: str) -> list[RunningShoot]:
         """Returns a namespace's Shoots with their stored ends. Raises Unavailable."""
+        self._read(namespace, namespace_ledger_key(namespace))
         shoots = []
         for record in self._sources.cached(resource_prefix(SHOOT.plural, namespace)):
+            self.inputs[namespace].records[record.key] = record
             stored = self.stored(record)
             shoot = RunningShoot(
                 key=record.key,
@@ -104,12 +126,13 @@ class PredictionReader:
     def budgets(self, quota: Record, namespace: str) -> list[RunningBudget]:
         """Returns each metric of the budget that a namespace's Shoots spend under a quota."""
         view = self._sources.views.quota(quota)
-        ledger = self._ledger(quota, namespace)
+        ledger = quota if view.scope.has_total else self._read(namespace, usage_key(namespace, *view.ref))
         if view.budget is None or ledger is None or (spending := spending_of(ledger.header)) is None:
             return []
+        self.object_count += len(view.budget.limits)
         current = spending.advanced(millis_of(self._now)).for_quota(view.uid)
         grants = [
-            (grant["budget"], self._grant_end(name))
+            (grant["budget"], self._grant_end(namespace, name))
             for name, grant in (ledger.header.grants or {}).items()
             if "budget" in grant
         ]
@@ -128,16 +151,17 @@ class PredictionReader:
             for limit in view.budget.limits
         ]
 
-    def _ledger(self, quota: Record, namespace: str) -> Record | None:
-        view = self._sources.views.quota(quota)
-        return quota if view.scope.has_total else self._sources.reader.by_key(usage_key(namespace, *view.ref))
+    def _read(self, namespace: str, key: str) -> Record | None:
+        return self.inputs[namespace].records.setdefault(key, self._sources.reader.by_key(key))
 
     def _has_budget_again(self, shoot: Record, ref: QuotaRef) -> bool:
         """Reports whether a budget has renewed or been raised, so that the leader is about to withdraw its deadline."""
-        quota = self._sources.reader.by_key(ref.key)
-        if quota is None or (ledger := self._ledger(quota, split_object_key(shoot.key)[1])) is None:
+        read = self._sources.reader.by_key
+        if (quota := read(ref.key)) is None:
             return False
-        return not expiring_metrics(self._sources.views.quota(quota), ledger.header, millis_of(self._now))
+        view = self._sources.views.quota(quota)
+        ledger = quota if view.scope.has_total else read(usage_key(split_object_key(shoot.key)[1], *ref))
+        return ledger is not None and not expiring_metrics(view, ledger.header, millis_of(self._now))
 
     async def _rate(self, shoot: Record, stored: StoredDates) -> Usage:
         """Returns what a Shoot and the claims inside it spend per hour, of `cost` and of its budgets' metrics."""
@@ -160,28 +184,30 @@ class PredictionReader:
         return self._wanted[binding_key]
 
     def _is_predicted(self, quota: Record) -> bool:
-        view = self._sources.views.quota(quota)
-        if self._only_expire:
-            return view.budget is not None and view.budget.when_spent is WhenSpent.EXPIRE
-        return view.has_prediction([SHOOT.plural])
+        return self._sources.views.quota(quota).has_prediction([SHOOT.plural])
 
     def _quotas(self, binding_key: str) -> Iterator[Record]:
-        read = self._sources.reader.by_key
+        _, namespace, _ = split_object_key(binding_key)
         views = self._sources.views
-        if binding := read(binding_key):
-            listed = filter(None, map(read, views.binding(binding).quota_keys))
+
+        def read_quota(key: str) -> Record | None:
+            self.inputs[namespace].terms[key] = self.terms(key)
+            return self._read_quota(key)
+
+        if binding := self._read(namespace, binding_key):
+            listed = filter(None, map(read_quota, views.binding(binding).quota_keys))
             yield from (record for record in listed if not views.quota(record).selects)
-        if ledger := read(namespace_ledger_key(split_object_key(binding_key)[1])):
+        if ledger := self._read(namespace, namespace_ledger_key(namespace)):
             for selecting in views.selection(ledger).quotas:
-                if (record := read(selecting.key)) and views.quota(record).uid == selecting.uid:
+                if (record := read_quota(selecting.key)) and views.quota(record).uid == selecting.uid:
                     yield record
 
     def _quota(self, key: str) -> QuotaView | None:
         record = self._sources.reader.by_key(key)
         return self._sources.views.quota(record) if record else None
 
-    def _grant_end(self, name: str) -> int | None:
-        request = self._sources.reader.by_key(object_key(QUOTA_REQUEST.plural, *name.split("/")))
+    def _grant_end(self, namespace: str, name: str) -> int | None:
+        request = self._read(namespace, object_key(QUOTA_REQUEST.plural, *name.split("/")))
         text = text_at(request.object(), "status", "granted", "expirationTime") if request else ""
         return millis_of(parse_rfc3339(text)) if text else None
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.model.views import QuotaView
@@ -12,7 +12,7 @@ from apis.garden.v1beta1.quotas.budget_use import RunsOut
 from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.apiserver.pacing import Pacer
-from quotaapi.quotaserver.prediction.future import Deadline, Deletion
+from quotaapi.quotaserver.prediction.future import Deadline, Deletion, RunningShoot
 from quotaapi.quotaserver.prediction.stored_dates import StoredDates
 from quotaapi.quotaserver.remembered import Remembered
 from storage.interface import Predicate, Reader
@@ -31,11 +31,35 @@ def ledger_of(quota: QuotaView, namespace: str) -> Ledger:
     return quota.namespace, quota.name, "" if quota.scope.has_total else namespace
 
 
+class Prediction(NamedTuple):
+    """A namespace's Shoots with their ends, and when each of its shares runs out, by the quota's key."""
+
+    shoots: Sequence[RunningShoot]
+    runs_out: Mapping[str, RunsOut]
+
+
+class Inputs(NamedTuple):
+    """What a namespace's prediction was made from: records, and the terms of quotas, both by key."""
+
+    records: dict[str, Record | None]
+    terms: dict[str, object]
+
+
+class Surveyed(NamedTuple):
+    """A namespace's prediction, which holds until its `inputs` change, or the first event in it is due."""
+
+    prediction: Prediction
+    inputs: Inputs
+    until: int
+    """In Unix milliseconds."""
+
+
 @dataclass(slots=True)
 class Survey:
     """What `survey.py` last found, at `time`. Whoever holds the `lock` may replace the fields, but changes none."""
 
     lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+    has_been_made: asyncio.Event = field(default_factory=asyncio.Event)
     time: datetime | None = None
     object_count: int = 0
     terms: Mapping[str, object] = field(default_factory=dict)
@@ -43,6 +67,7 @@ class Survey:
     deadlines: Mapping[str, Sequence[Deadline]] = field(default_factory=dict)
     """The deadlines that each total will set, by the quota's key."""
     runs_out: Mapping[Ledger, RunsOut] = field(default_factory=dict)
+    namespaces: Mapping[str, Surveyed] = field(default_factory=dict)
     deletions: Mapping[str, Deletion] = field(default_factory=dict)
     """The earlier of each Shoot's stored and predicted end, by the Shoot's key."""
     stored: Mapping[int, StoredDates] = field(default_factory=dict)

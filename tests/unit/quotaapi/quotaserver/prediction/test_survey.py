@@ -78,7 +78,7 @@ async def test_the_survey_is_repeated_within_a_minute(trial: Trial) -> None:
 
 
 async def test_in_a_small_program_a_report_is_never_behind(trial: Trial, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(survey, "FEW_OBJECTS", 4)
+    monkeypatch.setattr(survey, "FEW_OBJECTS", 5)
     assert await hours_left(trial) == 50 + 24
 
     await trial.world.delete("shoots", "other", "shoot")
@@ -168,7 +168,8 @@ async def test_the_alerts_get_each_clusters_prediction(trial: Trial, when_spent:
         )
         for name in projects
     }
-    assert found.object_count == 2 + len(projects)  # It reads both bindings, but only the Shoots under a budget.
+    # It reads both bindings, but only the Shoots under a budget, and that budget.
+    assert found.object_count == (5 if projects else 2)
 
 
 async def test_a_postponed_deadline_ends_with_the_month_even_before_the_leader_withdraws_it(trial: Trial) -> None:
