@@ -10,7 +10,7 @@ from apis.garden.v1beta1.register import (
     USAGE_OF_QUOTA,
     USAGE_REPORT,
 )
-from quotaapi.quotaserver.reports.bill.report import read_bill
+from quotaapi.quotaserver.reports.bill.report import is_kept, read_bill
 from quotaapi.quotaserver.reports.quota_requests import read_requests
 from quotaapi.quotaserver.reports.refusals.report import read_refusals
 from quotaapi.quotaserver.reports.serving import ReportRest
@@ -25,7 +25,7 @@ def reports(sources: ReportSources) -> dict[str, ReportRest]:
     """
     rests = (
         ReportRest(USAGE_REPORT, USAGE_OF_QUOTA, read_usage, sources),
-        ReportRest(BILL, BILL_OF_QUOTA, read_bill, sources),
+        ReportRest(BILL, BILL_OF_QUOTA, read_bill, sources, is_kept),
         ReportRest(REFUSAL, REFUSALS_OF_QUOTA, read_refusals, sources),
         ReportRest(QUOTA_REQUEST, REQUESTS_OF_QUOTA, read_requests, sources),
     )

@@ -11,9 +11,11 @@ from admission.interface import FencingToken
 from admission.quota.model.spending import millis_of
 from admission.quota.model.view_cache import ViewCache
 from admission.quota.write_rules.namespace_change import NamespaceChange
+from apis.garden.v1beta1.gardener.shoot import EXPIRATION
 from apis.garden.v1beta1.register import BY_KIND
 from apis.meta.encoding.codec import Decoded
 from apis.meta.storage.transaction import Put, Transaction
+from apis.meta.types.times import format_rfc3339
 from apis.meta.user import ANONYMOUS
 from apis.meta.values import Object
 from quotaapi.apiserver.endpoints.request.list_options import list_query
@@ -26,7 +28,7 @@ from storage.interface import Page
 from tests.helpers.in_process.controllers import context_of
 from tests.helpers.in_process.registry_rig import USER
 from tests.helpers.in_process.stored_registry import StoredRegistry, a_stored_registry
-from tests.helpers.objects.builders import a_claim, an_object
+from tests.helpers.objects.builders import a_binding, a_claim, a_priced_profile, a_quota, a_shoot, an_object
 
 START = datetime(2026, 1, 29, 12, tzinfo=UTC)
 """Noon, three days before February."""
@@ -162,3 +164,14 @@ async def a_world() -> AsyncIterator[World]:
 def costs(bill: Object) -> list[tuple[str, str]]:
     """Returns the name and the cost of each row of a bill."""
     return [(row["name"], row["spent"]["cost"]) for row in bill["rows"]]
+
+
+async def start_trials(world: World, price: str = "1") -> None:
+    """Gives `ann`, `bob` and `eve` one expiring cluster each, under a common total and a share of their own."""
+    await world.have(a_priced_profile(small=price, gp2=price), a_quota(name="total"))
+    for project in ("ann", "bob", "eve"):
+        await world.create_namespace(project, "")
+        shoot = a_shoot(namespace=project)
+        shoot["metadata"]["annotations"] = {EXPIRATION: format_rfc3339(world.now + timedelta(days=14))}
+        own = f"of-{project}"
+        await world.have(a_quota(name=own, scope="project"), a_binding(namespace=project, quotas=["total", own]), shoot)

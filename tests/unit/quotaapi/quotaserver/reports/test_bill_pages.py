@@ -1,11 +1,17 @@
 """Reading all pages of a bill doesn't read the history again for each, and gives the rows of one large page."""
 
+import asyncio
+import re
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 
-from quotaapi.quotaserver.reports.bill import report
-from tests.helpers.in_process.world import World
+from apis.meta.encoding import codec
+from apis.meta.user import UserInfo
+from quotaapi.quotaserver.reports.bill import closed_days, report
+from tests.helpers.in_process.world import World, start_trials
+from tests.helpers.objects.departments import RESEARCH
 
 QUERIES = ["groupBy=namespace", "groupBy=quota", "interval=day", "interval=day&groupBy=item"]
 
@@ -94,3 +100,78 @@ async def test_a_token_gives_no_rows_of_another_scope(world: World) -> None:
     page = await world.read("bills", f"continue={token}", within="speech")
 
     assert [row["name"] for row in page.records[0].object()["rows"]] == ["speech"]
+
+
+@pytest.mark.parametrize("asked", ["interval=day", "interval=day&groupBy=item", f"interval=day&quota={RESEARCH}"])
+async def test_a_month_is_read_once_for_all_of_its_stretches(world: World, monkeypatch, asked: str) -> None:
+    asked = f"from=2026-02-01&{asked}&limit=1"
+    monkeypatch.setattr(report, "PAGES_AHEAD", 1)
+    monkeypatch.setattr(closed_days, "MIN_ACCOUNTS", 0)
+    first = await world.read("bills", asked)
+    backend = world.registry.backend
+
+    with (
+        patch.object(backend, "read", wraps=backend.read) as read,
+        patch.object(backend, "range", wraps=backend.range) as read_range,
+    ):
+        token = first.continue_token
+        days = set()
+        while token:
+            page = await world.read("bills", f"{asked}&continue={token}")
+            days.update(row["date"] for row in page.records[0].object()["rows"])
+            token = page.continue_token
+
+    assert len(days) > 5
+    assert not re.search("~days|~items", str((read.call_args_list, read_range.call_args_list)))
+
+
+@pytest.mark.parametrize("asked", ["interval=day&groupBy=item", "interval=day&groupBy=workload"])
+async def test_a_day_that_moves_to_the_history_between_two_stretches_keeps_its_rows(
+    world: World, monkeypatch, asked: str
+) -> None:
+    await start_trials(world)
+    world.wait(days=3)
+    asked = f"from=2026-02-01&{asked}"
+    (whole,) = await world.pages("bills", asked)
+    monkeypatch.setattr(report, "PAGES_AHEAD", 1)
+    rows = []
+    token = ""
+
+    while token or not rows:
+        page = await world.read("bills", f"{asked}&limit=2&continue={token}")
+        rows += page.records[0].object()["rows"]
+        token = page.continue_token
+        if rows[-1]["date"] == str(world.now.date() - timedelta(2)):
+            await world.record_days()
+
+    assert rows == whole["rows"]
+
+
+async def test_three_users_page_through_their_bills_without_waiting_or_computing_them_again(world: World) -> None:
+    sources = world.registry.sources
+    tokens = []
+    for _ in range(3):
+        world.now += timedelta(seconds=1)
+        tokens.append((await world.read("bills", "groupBy=item&interval=day&limit=1")).continue_token)
+
+    with patch.object(report, "_read_stretch") as compute:
+        async with sources.large_bills_by_item.seat(UserInfo("finance")), asyncio.timeout(60):
+            pages = [
+                await world.read("bills", f"groupBy=item&interval=day&limit=1&continue={token}") for token in tokens
+            ]
+
+    assert not compute.called
+    assert len({page.records[0].object()["observedTime"] for page in pages}) == 3
+
+
+async def test_a_kept_row_takes_a_small_part_of_its_size(world: World) -> None:
+    """Otherwise, a few large bills would push each other out of the cache, and a large day wouldn't fit a stretch."""
+    await start_trials(world)
+    world.wait(days=20)
+    (whole,) = await world.pages("bills", "from=2026-02-01&groupBy=item&interval=day")
+
+    with patch.object(report.KeptStretch, "put") as put:
+        await world.read("bills", "from=2026-02-01&groupBy=item&interval=day&limit=100")
+
+    (stretch,) = put.call_args.args
+    assert sum(len(chunk.data) for chunk in stretch.chunks) * 5 < len(codec.encode(whole["rows"]))
