@@ -38,7 +38,7 @@ Annotations = Mapping[str, str]
 Deadlines = Mapping[QuotaRef, datetime]
 """The times at which a shoot must be deleted because of spent budgets, for each quota."""
 
-_LATEST: Final = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
+LATEST: Final = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 """The last second that RFC 3339 can express."""
 
 
@@ -197,7 +197,7 @@ def end_of_life(began: datetime, days: int) -> datetime:
     try:
         return began.astimezone(UTC) + timedelta(days, 0, -began.microsecond)
     except OverflowError:
-        return _LATEST
+        return LATEST
 
 
 def renews_before(period: Period, spent_at: datetime, deadline: datetime) -> bool:

@@ -17,8 +17,9 @@ from apis.garden.v1beta1.common.metric_nouns import amount_phrase
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.quotas.quota import parent_of
 from apis.garden.v1beta1.wire.quota import RawAnyQuota
+from apis.meta.unstructured import own_namespace
 from quotaapi.console.client.calls import if_allowed
-from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits
+from quotaapi.console.model.limits import AppliedBudget, AppliedLimit, applied_budgets, applied_limits, is_shared
 from quotaapi.console.model.periods import DayRange
 from quotaapi.console.readers.quota_reader import Asker
 from quotaapi.console.readers.refusals import Exceeded, Refusal, RefusalQuery, read_quota_refusals, read_refusals
@@ -105,13 +106,15 @@ async def read_latest(
     return found.rows[:limit], warning
 
 
-def summarize(refusals: Iterable[Refusal], quotas: Sequence[RawAnyQuota], now: datetime) -> list[RefusalSummary]:
+def summarize(refusals: Sequence[Refusal], quotas: Sequence[RawAnyQuota], now: datetime) -> list[RefusalSummary]:
     """Groups the refusals of the last 24 hours. `quotas` are the AppliedQuotas and shared Quotas that the user sees.
 
     Parent quotas come first, because they stop several teams. The others follow by their number of refused namespaces.
     """
     restrictions = defaultdict[tuple[str, str], list[AppliedLimit | AppliedBudget]](list)
-    known: list[AppliedLimit | AppliedBudget] = [*applied_limits(quotas), *applied_budgets(quotas, now)]
+    refused = {refusal.namespace for refusal in refusals}
+    ledgers = [quota for quota in quotas if is_shared(quota) or own_namespace(quota) in refused]
+    known: list[AppliedLimit | AppliedBudget] = [*applied_limits(ledgers), *applied_budgets(ledgers, now)]
     for restriction in known:
         restrictions[restriction.quota_name, restriction.namespace].append(restriction)
     parents = {str(parent) for parent in map(parent_of, quotas) if parent}
@@ -119,8 +122,8 @@ def summarize(refusals: Iterable[Refusal], quotas: Sequence[RawAnyQuota], now: d
     for refusal in refusals:
         if refusal.action is Action.DENY and now - refusal.last_time < _RECENT:
             for quota in {cause.quota for cause in refusal.exceeded}:
-                is_shared = quota in parents or (quota, "") in restrictions
-                groups[quota, "" if is_shared else refusal.namespace].append(refusal)
+                shared = quota in parents or (quota, "") in restrictions
+                groups[quota, "" if shared else refusal.namespace].append(refusal)
     summaries = [_summary(key[0], groups[key], restrictions[key], now) for key in sorted(groups)]
     summaries.sort(key=lambda summary: (summary.cause.quota not in parents, -len(summary.namespaces)))
     return _taking_turns(summaries)

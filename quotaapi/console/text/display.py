@@ -16,10 +16,11 @@ from apis.garden.v1beta1.common.fields import (
 )
 from apis.garden.v1beta1.common.metric_names import COST
 from apis.garden.v1beta1.common.metric_nouns import metric_title
+from apis.garden.v1beta1.common.quota_ref import QuotaRef
 from apis.garden.v1beta1.gardener.secretbindings import quotas_of
 from apis.garden.v1beta1.quotas.enforcement import enforcement_of, unenforced_text
 from apis.garden.v1beta1.quotas.quotarequest import terms_text
-from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
+from apis.garden.v1beta1.wire.quota import RawAnyQuota
 from apis.meta.types.quantity import NANOS
 from apis.meta.types.times import parse_rfc3339, time_or_none
 from apis.meta.unstructured import dict_at
@@ -66,16 +67,16 @@ def unenforced(quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:
     return list(dict.fromkeys(found))
 
 
-def missing_quotas(bindings: Iterable[Object], applied: Iterable[RawAppliedQuota]) -> list[tuple[str, str]]:
+def missing_quotas(bindings: Iterable[Object], quotas: Iterable[RawAnyQuota]) -> list[tuple[str, str]]:
     """Finds the bindings that refer to a nonexistent quota, and returns (binding, quota) pairs.
 
     A binding lists the quotas that limit a namespace's use of a cloud account. If one of them is missing, the
     binding refuses new usage. Without a warning, users would think that it is unlimited.
 
-    Both names in a pair have the form `namespace/name`. `applied` must contain the AppliedQuotas of the
-    bindings' namespaces.
+    Both names in a pair have the form `namespace/name`. `quotas` must contain the AppliedQuotas of the
+    bindings' namespaces, or all Quotas.
     """
-    existing = {quota_of(applied_quota) for applied_quota in applied}
+    existing = {quota_of(quota) if "quotaRef" in quota["spec"] else QuotaRef.to(quota) for quota in quotas}
     return [
         (full_name(binding), str(quota))
         for binding in bindings

@@ -26,7 +26,7 @@ from apis.meta.storage.record import Record
 from quotaapi.apiserver.offload import in_parts
 from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.ledger_indexes import selected_ledgers
-from quotaapi.quotaserver.reports.accounts import IncludedAccount, included_accounts
+from quotaapi.quotaserver.reports.accounts import IncludedAccount, included_accounts, is_about_quotas
 from quotaapi.quotaserver.reports.scope import Access, ReportScope, hides_ledgers
 from quotaapi.quotaserver.reports.sources import ReportSources
 
@@ -62,7 +62,11 @@ async def read_coverage(
     quotas = {_name_of(record): sources.views.quota(record) async for some in in_parts(records) for record in some}
     if scope.quota and scope.quota not in quotas:
         return Coverage()
-    found = [account async for account in _accounts(sources, scope, quotas, only)]
+    # A namespace's users must not learn of quotas that don't apply to them.
+    only_applying = scope.access is Access.NAMESPACE or (not scope.quota and bool(scope.namespace or scope.label))
+    found = [account async for account in _namespace_accounts(sources, scope, quotas, only)]
+    if only_applying or is_about_quotas(scope, group_by):
+        found += [account async for account in _bound_accounts(sources, scope, quotas)]
     owners = {account.name: account.owners for account in found}
     idle = {account.name for account in found if not account.charge}
     accounts = [
@@ -71,8 +75,7 @@ async def read_coverage(
         if included.quotas or included.account not in idle
     ]
     shown = set(quotas)
-    if scope.access is Access.NAMESPACE or (not scope.quota and (scope.namespace or scope.label)):
-        # A namespace's users must not learn of quotas that don't apply to them.
+    if only_applying:
         applying = included_accounts(scope, BY_QUOTA, owners)
         shown = {quota.name for included in applying for quota in included.quotas}
     return Coverage(
@@ -126,10 +129,10 @@ async def _tree(sources: ReportSources, scope: ReportScope) -> list[Record]:
     return list(found.values())
 
 
-async def _accounts(
+async def _namespace_accounts(
     sources: ReportSources, scope: ReportScope, quotas: Mapping[str, QuotaView], only: Container[str] | None
 ) -> AsyncIterator[_Account]:
-    """Yields the accounts that the report may need. Their owners only name the given quotas."""
+    """Yields the accounts of the namespaces that the report may need. Their owners only name the given quotas."""
     uids = {quota.uid for quota in quotas.values()}
     async for ledgers in in_parts(_namespace_ledgers(sources, scope, quotas)):
         for ledger in ledgers:
@@ -138,6 +141,12 @@ async def _accounts(
             stored = sources.views.selection(ledger).owners
             owners = Owners(tuple(quota for quota in stored.quotas if quota.uid in uids), stored.labels)
             yield _Account(namespace_of_ledger(ledger.key), owners, decode(ledger.header.charge), [ledger])
+
+
+async def _bound_accounts(
+    sources: ReportSources, scope: ReportScope, quotas: Mapping[str, QuotaView]
+) -> AsyncIterator[_Account]:
+    """Yields the accounts of those of the quotas that have bindings."""
     for name, quota in quotas.items():
         if quota.selects:
             continue

@@ -7,6 +7,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import pytest
+from yarl import URL
 
 from apis.garden.v1beta1.gardener.shoot import EXPIRATION, SPENT_BUDGETS
 from apis.meta.encoding.codec import decode_json
@@ -182,3 +183,26 @@ def test_the_callout_about_a_spent_budget_says_that_it_deletes_clusters(tmp_path
         assert mentions(callout("tight"), "is spent", "will be deleted")
         assert mentions(callout("kept"), "is spent")
         assert not mentions(callout("kept"), "deleted")
+
+
+def test_the_plugin_only_reads_what_it_shows_of_a_program(tmp_path: Path, capsys) -> None:
+    """The clusters of the three projects end after two, three and six days."""
+    with installed(tmp_path, program=SetClock(tmp_path / "clock", NOW).program()) as site:
+        site.have(a_priced_profile(small="1", gp2="0"))
+        start_project(site, "tight", left=120, days=28)
+        for name, clusters in (("first", 5), ("second", 2)):
+            site.have(a_binding(namespace=name, quotas=["tight"]))
+            site.have(*(a_shoot(f"c{number}", namespace=name) for number in range(clusters)))
+        site.api("DELETE", "namespaces/second/crosssecretbindings/binding").raise_for_status()
+        site.cluster.forwarded = requests = []
+
+        assert site.plugin(ADMIN, "show", "garden-trial/tight", now=NOW) == 0
+        assert site.plugin(ADMIN, "-A", now=NOW) == 0
+
+    printed = capsys.readouterr()
+    assert re.findall(r"The cluster (\S+)", printed.out) == ["first/c0", "first/c1", "first/c2"]
+    assert mentions(printed.out, "5 later expirations", "--days 7")
+    assert mentions(printed.err, "second/binding is being deleted")
+    urls = list(map(URL, requests))
+    assert [url.query["limit"] for url in urls if "endsBefore" in url.query] == ["3"]
+    assert all(url.query for url in urls if url.path.endswith("/v1beta1/appliedquotas"))

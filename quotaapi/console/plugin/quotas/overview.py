@@ -47,17 +47,13 @@ async def show(session: Session, view: View, only: Choice) -> None:
     quotas = await chosen_quotas(session, only)
     listed = await if_allowed(quota_reader.listed_bindings(session, session.namespace))
     only_lists_quotas = not session.namespace and quotas is not None
-    applied = None
-    # A list of quotas only needs these for the warnings about bindings.
-    if not only and (not only_lists_quotas or listed != []):
-        applied = await quota_reader.listed_applied(session, session.namespace)
+    applied = None if only or only_lists_quotas else await quota_reader.listed_applied(session, session.namespace)
     if quotas is None and applied is None:
         raise no_access("quotas", session)
-    bindings = listed if listed and applied is not None else []
-    for warning in binding_warnings(applied or (), bindings):
+    existing = quotas if only_lists_quotas and not only else applied
+    bindings = listed if listed and existing is not None else []
+    for warning in binding_warnings(existing or (), bindings):
         view.warn(warning)
-    if only_lists_quotas:
-        applied = None
     everything: list[RawAnyQuota] = [*(applied or ()), *(quotas or ())]
     warn_of_unenforced(view, everything)
     summaries = await read_summaries(session, quotas or (), only_totals=only_lists_quotas and not only)

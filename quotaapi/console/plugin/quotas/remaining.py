@@ -6,11 +6,12 @@ from typing import Final
 
 from apis.garden.v1beta1.common.fields import quota_of
 from apis.garden.v1beta1.common.quota_ref import QuotaRef
+from apis.garden.v1beta1.gardener.secretbindings import quotas_of
 from apis.garden.v1beta1.quotas.appliedquota import currency_of
 from apis.garden.v1beta1.quotas.quota_fields import Scope
-from apis.garden.v1beta1.wire.quota import RawAppliedQuota
+from apis.garden.v1beta1.wire.quota import RawAnyQuota, RawAppliedQuota
 from apis.garden.v1beta1.wire.quotarequest import RawQuotaRequest
-from apis.meta.unstructured import own_namespace
+from apis.meta.unstructured import dict_at, is_terminating, own_namespace
 from apis.meta.values import Object
 from quotaapi.console.model.headroom import Headroom, grants_of, headroom_by_binding
 from quotaapi.console.model.limits import AppliedLimit, applied_budgets, applied_limits, deletion_text
@@ -28,20 +29,21 @@ SHARED_BY: Final[dict[str, str]] = {
 }
 
 
-def binding_warnings(applied: Sequence[RawAppliedQuota], bindings: Sequence[Object]) -> list[str]:
+def binding_warnings(quotas: Sequence[RawAnyQuota], bindings: Sequence[Object]) -> list[str]:
     """Returns a warning for each binding that refuses all new usage, however much quota remains.
 
     A binding gives a namespace access to a cloud account, and lists the quotas that limit its use. It refuses
-    new usage while it is being deleted, or if one of those quotas doesn't exist.
+    new usage while it is being deleted, or if one of those quotas doesn't exist. `quotas` are as for `missing_quotas`.
     """
-    terminating = {
-        f"{own_namespace(quota)}/{name}" for quota in applied for name in quota["status"].get("terminatingBindings", ())
-    }
+    terminating = {full_name(binding) for binding in bindings if is_terminating(binding) and quotas_of(binding)}
+    for quota in quotas:
+        names = dict_at(quota, "status").get("terminatingBindings", ())
+        terminating.update(f"{own_namespace(quota)}/{name}" for name in names)
     return [
         *(f"the binding {name} is being deleted, so it refuses new usage." for name in sorted(terminating)),
         *(
             f"the binding {binding} refuses new usage until the quota {quota} exists."
-            for binding, quota in missing_quotas(bindings, applied)
+            for binding, quota in missing_quotas(bindings, quotas)
         ),
     ]
 

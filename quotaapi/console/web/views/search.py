@@ -27,8 +27,10 @@ async def results(visit: Visit) -> Screen:
     if not (words := visit.query.get("q", "").strip()):
         return Screen("search", words="")
     found = await object_reader.findable(visit, words, UsageQuery())
-    clusters = _matching([obj for obj in found.objects if obj.type == CLUSTER], words)
-    others = _matching([obj for obj in found.objects if obj.type != CLUSTER], words)
+    # This searches the text that the tables show. Only that of other objects depends on the table's rows.
+    clusters = matching_rows(charged_columns(()), [obj for obj in found.objects if obj.type == CLUSTER], words)
+    others: Sequence[ChargedObject] = [obj for obj in found.objects if obj.type != CLUSTER]
+    others = matching_rows(charged_columns(others), others, words)
     owners = Counter(obj.owner for obj in found.objects if obj.type == CLUSTER and obj.owner)
     requests = matching_rows(request_columns(visit.currency), await quota_reader.requests(visit), words)
     return Screen(
@@ -44,11 +46,6 @@ async def results(visit: Visit) -> Screen:
         ),
         requests=listings.table_of_requests(visit, requests),
     )
-
-
-def _matching(objects: Sequence[ChargedObject], words: str) -> Sequence[ChargedObject]:
-    """Searches the text that a table of these objects shows. Its columns depend on the objects."""
-    return matching_rows(charged_columns(objects), objects, words)
 
 
 async def _namespaces(visit: Visit) -> list[str]:
