@@ -107,6 +107,14 @@ class Site:
         if not self._resyncs():
             raise BenchError(f"{self.name} was idle before its controllers had run")
 
+    def cpu_seconds_after_start(self, path: str) -> float:
+        """Restarts the server, and returns the CPU time from when it is ready until it has answered a GET."""
+        self._stop()
+        self.server = self._serve()
+        before = self.cpu_seconds()
+        self.request("GET", path)
+        return self.cpu_seconds() - before
+
     def measure_resync(self) -> None:
         """Measures the periodic resync on an otherwise idle server.
 

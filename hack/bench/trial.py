@@ -30,12 +30,13 @@ _BACKGROUND_SECONDS = 100
 """Long enough for two of the server's surveys of the Shoots."""
 
 _MEMBER = Person("member", FIRST_PROJECT)
+_PROJECT_REPORT = f"{API}/namespaces/{FIRST_PROJECT}/usagereports?groupBy=object"
 _ONE_PROJECT = (
     f"/namespaces/{FIRST_PROJECT}",
     f"/clusters/{FIRST_PROJECT}/cluster-0",
     f"/bill?namespace={FIRST_PROJECT}",
     *(f"{command} -n {FIRST_PROJECT}" for command in ("show", "expiring", "report")),
-    f"GET {API}/namespaces/{FIRST_PROJECT}/usagereports?groupBy=object",
+    f"GET {_PROJECT_REPORT}",
 )
 _VIEWS = {
     ADMINISTRATOR: (
@@ -52,9 +53,11 @@ _VIEWS = {
 """`requests` finds nothing, so it shows how much of each command is the plugin's start."""
 
 _BILLS_AT_ONCE = {
-    user: f"{API}/bills?groupBy=item&limit=20000&quota={quota}"
-    for user, quota in {"finance": "", "sponsor": TOTAL, "approver": SHARE}.items()
+    user: f"{API}/bills?quota={TOTAL}&groupBy={grouping}&limit=20000"
+    for user, grouping in {"finance": "item", "sponsor": "workload", "approver": "cluster"}.items()
 }
+_CREATING_CLIENTS = 8
+_SECONDS_BETWEEN_REPORTS = 1
 
 
 def tables(
@@ -99,10 +102,40 @@ def _measure(sites: Sequence[Site], rounds: int, only: Sequence[str]) -> Iterato
     yield from views.tables()
     for site in sites:
         memory.add("at its peak", site.name, site.server.peak_resident_mb())
-        if not only:
-            asyncio.run(clients.read_pages(site.front, _BILLS_AT_ONCE))
-            memory.add("… after three users' bills by item at once", site.name, site.server.peak_resident_mb())
+    if not only:
+        loaded = Table("a project's report, ms", names)
+        for site in sites:
+            loaded.add("the slowest during three large bills and a burst", site.name, asyncio.run(_under_load(site)))
+            memory.add("… including three large bills during a burst", site.name, site.server.peak_resident_mb())
+        for site in sites:
+            seconds = site.cpu_seconds_after_start(_PROJECT_REPORT)
+            loaded.add("the first after the leader's start: CPU time", site.name, seconds * 1e3)
+            site.wait_quiet()
+        yield loaded
     yield memory
+
+
+async def _under_load(site: Site) -> float:
+    """Reads three large bills while clients create and delete Shoots. Returns a project's slowest report, in ms."""
+    bills = asyncio.ensure_future(clients.read_pages(site.front, _BILLS_AT_ONCE))
+    latencies = []
+
+    def writes(client: int) -> Iterator[Write]:
+        shoots = f"{API}/namespaces/garden-{client + 1}/shoots"
+        while not bills.done():
+            yield Write(shoots, workloads.SHOOTS.build("brief"))
+            yield Write(f"{shoots}/brief", {}, "DELETE")
+
+    async with asyncio.TaskGroup() as tasks:
+        for client in range(_CREATING_CLIENTS):
+            tasks.create_task(clients.send(site.server, writes(client), connections=1))
+        while not bills.done():
+            start = time.perf_counter()
+            await clients.request(site.front, "GET", _PROJECT_REPORT)
+            latencies.append(time.perf_counter() - start)
+            await asyncio.wait([bills], timeout=_SECONDS_BETWEEN_REPORTS)
+    await bills
+    return max(latencies) * 1e3
 
 
 def _table(title: str, sites: Sequence[Site], measure: Callable[[Site], Mapping[str, float]]) -> Table:

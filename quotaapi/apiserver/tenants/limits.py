@@ -1,6 +1,6 @@
 """Defines how much of one server tenants may use, and the ticket that counts a request's part.
 
-The totals are chosen for the Helm chart's defaults: 768 MiB for each server, and 2 GiB for etcd. They aren't
+The totals are chosen for the Helm chart's defaults: 1 GiB for each server, and 2 GiB for etcd. They aren't
 configurable. A client that needs more can be exempted, and each further replica brings its own totals.
 """
 
