@@ -78,13 +78,22 @@ class RunningShoot:
 
     def shorten(self, deadline: Deadline) -> bool:
         """Ends the Shoot at a deadline, if that applies to it and comes before its end. Returns whether it does."""
-        if self.is_terminating or deadline.metric not in self.charged or (self.end and self.end.time <= deadline.time):
-            return False
-        # Until a budget renews, its stored deadline counts, which the quota's owner may have postponed.
-        if deadline.quota in self.stored_deadlines and not deadline.is_after_renewal:
+        if (self.end and self.end.time <= deadline.time) or not self._is_subject_to(deadline):
             return False
         self.end = End(deadline.time, EndReason.BUDGET_RUNNING_OUT, deadline.quota)
         return True
+
+    def prefer(self, deadlines: Iterable[Deadline]) -> None:
+        """Attributes a predicted end to the first of the `deadlines` that gives the same time, if there is one."""
+        if (end := self.end) and end.reason is EndReason.BUDGET_RUNNING_OUT:
+            tied = (other.quota for other in deadlines if other.time == end.time and self._is_subject_to(other))
+            self.end = end._replace(quota=next(tied, end.quota))
+
+    def _is_subject_to(self, deadline: Deadline) -> bool:
+        if self.is_terminating or deadline.metric not in self.charged:
+            return False
+        # Until a budget renews, its stored deadline counts, which the quota's owner may have postponed.
+        return deadline.is_after_renewal or deadline.quota not in self.stored_deadlines
 
 
 @dataclass(slots=True, eq=False)

@@ -112,25 +112,29 @@ async def _predict_all(sources: PredictionSources, now: datetime) -> None:
         await program.add(namespace)
     await predict(program.shoots, now, sources.lifetime_grace)
     runs_out = {ledger: runs_out_of(budgets) for ledger, budgets in program.ledgers.items()}
+    deadlines = {
+        quota.key: [deadline for budget in program.ledgers[ledger] for deadline in budget.deadlines]
+        for ledger, quota in program.totals.items()
+    }
     namespaces = {}
     for name, (shoots, shares) in program.namespaces.items():
         prediction = Prediction(shoots, {key: runs_out[ledger] for key, ledger in shares.items()})
         until = first_event(shoots, prediction.runs_out.values(), now)
         namespaces[name] = Surveyed(prediction, reader.inputs[name], until)
         for shoot in shoots:
+            # A report that predicts the namespace itself applies the totals first, so they win a tie with a share.
+            quotas = reader.predicted_quotas(shoot.binding_key)
+            shoot.prefer(deadline for quota in quotas for deadline in deadlines.get(quota.key, ()))
             if shoot.end and not shoot.is_terminating:
                 deletions[shoot.key] = Deletion(shoot.end, shoot.binding_key)
-        await pause()
+            await pause()
 
     # Reports read these fields without the lock, so nothing may be awaited between them.
     last = sources.survey
     last.time = now
     last.object_count = max(reader.object_count, len(deletions))
     last.terms = {quota.key: reader.terms(quota.key) for quota in program.totals.values()}
-    last.deadlines = {
-        quota.key: [deadline for budget in program.ledgers[ledger] for deadline in budget.deadlines]
-        for ledger, quota in program.totals.items()
-    }
+    last.deadlines = deadlines
     last.runs_out = runs_out
     last.namespaces = namespaces
     last.deletions = deletions

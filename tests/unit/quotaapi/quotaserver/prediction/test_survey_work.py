@@ -137,6 +137,20 @@ async def test_the_survey_never_gives_a_project_another_result_than_predicting_i
 
 
 @pytest.mark.usefixtures("_large")
+@pytest.mark.parametrize("quotas", [("each", "total"), ("total", "each")])
+async def test_the_total_is_named_if_it_runs_out_together_with_the_share(trial: Trial, quotas: tuple[str, ...]) -> None:
+    await trial.bind(*quotas)
+    await trial.edit_quota("total", budget=a_budget(200))
+    await make_survey(trial)
+
+    found = await predictions(trial)
+
+    assert {end["quota"] for end in found[1].values()} == {"garden-trial/total"}
+    with patch.object(ends, "surveyed", return_value=None):
+        assert found == await predictions(trial)
+
+
+@pytest.mark.usefixtures("_large")
 async def test_a_members_report_does_not_wait_for_a_slow_survey(trial: Trial) -> None:
     await make_survey(trial)
     trial.world.now += timedelta(minutes=14)
