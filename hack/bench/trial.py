@@ -12,6 +12,7 @@ from hack.bench import clients, past_days, servers, workloads
 from hack.bench.members import API
 from hack.bench.registered_cluster import ADMINISTRATOR, Person, RegisteredCluster
 from hack.bench.report import Table, say
+from hack.bench.servers import BenchError
 from hack.bench.site import Site
 from hack.bench.trial_program import (
     ACCOUNT,
@@ -103,16 +104,25 @@ def _measure(sites: Sequence[Site], rounds: int, only: Sequence[str]) -> Iterato
     for site in sites:
         memory.add("at its peak", site.name, site.server.peak_resident_mb())
     if not only:
-        loaded = Table("a project's report, ms", names)
-        for site in sites:
-            loaded.add("the slowest during three large bills and a burst", site.name, asyncio.run(_under_load(site)))
-            memory.add("… including three large bills during a burst", site.name, site.server.peak_resident_mb())
-        for site in sites:
-            seconds = site.cpu_seconds_after_start(_PROJECT_REPORT)
-            loaded.add("the first after the leader's start: CPU time", site.name, seconds * 1e3)
-            site.wait_quiet()
-        yield loaded
+        yield _at_bad_times(sites, memory)
     yield memory
+
+
+def _at_bad_times(sites: Sequence[Site], memory: Table) -> Table:
+    """Measures a project's report under load and after a start, and adds the peak under that load to `memory`."""
+    table = Table("a project's report, ms", [site.name for site in sites])
+    row = "the slowest during three large bills and a burst"
+    for site in sites:
+        try:
+            table.add(row, site.name, asyncio.run(_under_load(site)))
+        except* (BenchError, TimeoutError) as errors:
+            say(f"{site.name}: {row} FAILED: {errors.exceptions[0]}")
+            table.add(f"{row} FAILED", site.name, 0)
+        memory.add("… including three large bills during a burst", site.name, site.server.peak_resident_mb())
+        seconds = site.cpu_seconds_after_start(_PROJECT_REPORT)
+        table.add("the first after the leader's start: CPU time", site.name, seconds * 1e3)
+        site.wait_quiet()
+    return table
 
 
 async def _under_load(site: Site) -> float:
@@ -121,10 +131,10 @@ async def _under_load(site: Site) -> float:
     latencies = []
 
     def writes(client: int) -> Iterator[Write]:
-        shoots = f"{API}/namespaces/garden-{client + 1}/shoots"
+        shoots = f"{API}/namespaces/{FIRST_PROJECT}/shoots"
         while not bills.done():
-            yield Write(shoots, workloads.SHOOTS.build("brief"))
-            yield Write(f"{shoots}/brief", {}, "DELETE")
+            yield Write(shoots, workloads.SHOOTS.build(f"brief-{client}"))
+            yield Write(f"{shoots}/brief-{client}", {}, "DELETE")
 
     async with asyncio.TaskGroup() as tasks:
         for client in range(_CREATING_CLIENTS):

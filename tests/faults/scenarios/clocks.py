@@ -31,6 +31,7 @@ async def clock_jumps(bounds: Bounds) -> None:
             "FAKETIME_TIMESTAMP_FILE": str(shift),
             "FAKETIME_NO_CACHE": "1",
             "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            # Otherwise, two busy threads would nearly stand still, and Python would compile every module again.
             "FAKETIME_FORCE_MONOTONIC_FIX": "0",
             "NO_FAKE_STAT": "1",
         }
