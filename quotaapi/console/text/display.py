@@ -76,7 +76,11 @@ def missing_quotas(bindings: Iterable[Object], quotas: Iterable[RawAnyQuota]) ->
     Both names in a pair have the form `namespace/name`. `quotas` must contain the AppliedQuotas of the
     bindings' namespaces, or all Quotas.
     """
-    existing = {quota_of(quota) if "quotaRef" in quota["spec"] else QuotaRef.to(quota) for quota in quotas}
+    existing = {
+        quota_of(quota) if "quotaRef" in quota["spec"] else QuotaRef.to(quota)
+        for quota in quotas
+        if "namespaceSelector" not in quota["spec"]  # A binding can't use such a Quota, and AppliedQuotas have none.
+    }
     return [
         (full_name(binding), str(quota))
         for binding in bindings
