@@ -1,6 +1,6 @@
 """Answers one request's questions about the future. It only reads the watch cache.
 
-A namespace's own budgets are always predicted from their current state, and the totals are taken from the survey.
+The totals come from the survey. So do a namespace's own budgets, unless the survey is outdated for that namespace.
 """
 
 from collections.abc import Mapping, Sequence
@@ -17,7 +17,7 @@ from quotaapi.apiserver.pacing import pause
 from quotaapi.quotaserver.prediction.future import Deadline, End, RunningShoot, predict, runs_out_of
 from quotaapi.quotaserver.prediction.reader import PredictionReader
 from quotaapi.quotaserver.prediction.sources import Prediction, PredictionSources, ledger_of
-from quotaapi.quotaserver.prediction.survey import survey_unless_known, surveyed
+from quotaapi.quotaserver.prediction.survey import still_valid, survey_unless_known
 
 
 class _Total(NamedTuple):
@@ -34,7 +34,7 @@ class _Predictor:
         self._has_surveyed = False
 
     async def namespace(self, namespace: str) -> Prediction:
-        if known := surveyed(self._sources, self.reader, namespace, self._now):
+        if known := still_valid(self._sources, self.reader, namespace, self._now):
             await pause()
             return known
         shoots = await self.reader.shoots(namespace)
@@ -73,6 +73,7 @@ class Ends:
     def __init__(self, sources: PredictionSources, now: datetime) -> None:
         self._predictor = _Predictor(sources, now)
         self._reader = self._predictor.reader
+        self._namespaces: set[str] = set()
         self._predicted: dict[str, RunningShoot] = {}
 
     def is_terminating(self, record: Record) -> bool:
@@ -81,16 +82,15 @@ class Ends:
 
     async def of(self, record: Record) -> End | None:
         """Returns the end of a Shoot or a claim, or None if it has none."""
-        if shoot := self._predicted.get(record.key):
-            return shoot.end
-        stored = self._reader.stored(record)
-        if stored.binding_key and self._reader.predicted_quotas(stored.binding_key):
+        if record.key not in self._predicted:
             _, namespace, _ = split_object_key(record.key)
-            self._predicted |= {shoot.key: shoot for shoot in await self.shoots(namespace)}
-            # The namespace isn't read at the same moment as the record, so it may lack this Shoot.
-            if shoot := self._predicted.get(record.key):
-                return shoot.end
-        return self._reader.stored_end(stored)
+            binding_key = self._reader.stored(record).binding_key
+            if namespace not in self._namespaces and binding_key and self._reader.predicted_quotas(binding_key):
+                self._namespaces.add(namespace)
+                self._predicted |= {shoot.key: shoot for shoot in await self.shoots(namespace)}
+        # The namespace isn't read at the same moment as the record, so it may lack this Shoot.
+        shoot = self._predicted.get(record.key)
+        return shoot.end if shoot else self._reader.stored_end(self._reader.stored(record))
 
     async def shoots(self, namespace: str) -> Sequence[RunningShoot]:
         """Returns a namespace's Shoots, each with its end and its rate. The caller must not modify them."""

@@ -40,6 +40,7 @@ class PredictionReader:
 
     `object_count` is the number of bindings, Shoots, claims inside them and metrics of budgets that it has read.
     `inputs` has what it has read for each namespace. A new Shoot or a claim isn't there, but changes the ledgers.
+    Whether a stored deadline still counts only depends on those ledgers, and on its quota's terms.
     """
 
     def __init__(self, sources: PredictionSources, now: datetime) -> None:

@@ -73,20 +73,22 @@ async def survey_unless_known(sources: PredictionSources, total: Record, now: da
     return True
 
 
-def surveyed(sources: PredictionSources, reader: PredictionReader, namespace: str, now: datetime) -> Prediction | None:
+def still_valid(
+    sources: PredictionSources, reader: PredictionReader, namespace: str, now: datetime
+) -> Prediction | None:
     """Returns the last survey's prediction for a namespace, unless it is outdated."""
     found = sources.survey.namespaces.get(namespace)
-    if found is None or not _is_shared(sources.survey, now) or millis_of(now) >= found.until:
+    if found is None or not _is_reusable(sources.survey, now) or millis_of(now) >= found.until:
         return None
     return found.prediction if reader.is_unchanged(found.inputs) else None
 
 
 def _is_known(sources: PredictionSources, total: Record, now: datetime) -> bool:
     last = sources.survey
-    return _is_shared(last, now) and last.terms.get(total.key) == PredictionReader(sources, now).terms(total.key)
+    return _is_reusable(last, now) and last.terms.get(total.key) == PredictionReader(sources, now).terms(total.key)
 
 
-def _is_shared(last: Survey, now: datetime) -> bool:
+def _is_reusable(last: Survey, now: datetime) -> bool:
     return last.is_current(now) and last.object_count > FEW_OBJECTS
 
 

@@ -2,6 +2,7 @@
 
 One record has a whole month of an account, but one day of a large bill fills a stretch (see `pages.py`). So each
 stretch needs the same records again. They are kept compressed, because their amounts mostly repeat from day to day.
+`KeptStretch` drops them when the history changes.
 """
 
 import zlib

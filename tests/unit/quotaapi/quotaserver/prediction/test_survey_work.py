@@ -132,7 +132,7 @@ async def test_the_survey_never_gives_a_project_another_result_than_predicting_i
     await CHANGES[change](trial)
 
     after = await predictions(trial)
-    with patch.object(ends, "surveyed", return_value=None):
+    with patch.object(ends, "still_valid", return_value=None):
         assert after == await predictions(trial) != before
 
 
@@ -146,7 +146,7 @@ async def test_the_total_is_named_if_it_runs_out_together_with_the_share(trial: 
     found = await predictions(trial)
 
     assert {end["quota"] for end in found[1].values()} == {"garden-trial/total"}
-    with patch.object(ends, "surveyed", return_value=None):
+    with patch.object(ends, "still_valid", return_value=None):
         assert found == await predictions(trial)
 
 
