@@ -20,6 +20,7 @@ _FILL_CONNECTIONS = 100
 _CONNECTING_AT_ONCE = 50
 _CONFLICT_RETRIES = 10
 _TIMEOUT_SECONDS = 120
+_RESPONSE_SECONDS = 900
 _READY_SECONDS = 600
 _POLL_SECONDS = 0.5
 _SAMPLE_SECONDS = 0.05
@@ -270,7 +271,7 @@ def session_for(server: Server | Etcd) -> aiohttp.ClientSession:
         server.url,
         connector=aiohttp.TCPConnector(ssl=False, limit=0),
         headers=credentials | {"Accept-Encoding": "identity"},
-        timeout=aiohttp.ClientTimeout(connect=_TIMEOUT_SECONDS, sock_read=_TIMEOUT_SECONDS),
+        timeout=aiohttp.ClientTimeout(connect=_TIMEOUT_SECONDS, sock_read=_RESPONSE_SECONDS),
     )
 
 

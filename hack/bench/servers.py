@@ -167,6 +167,7 @@ def kube_apiserver(workloads: Sequence[Workload] = (CUSTOM_SHOOTS,)) -> Iterator
             *(f"--secure-port={port}", f"--cert-dir={directory / 'server'}"),
             *("--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none"),
             *("--authorization-mode=RBAC", "--service-cluster-ip-range=10.0.0.0/24"),
+            "--request-timeout=15m",  # Large bills give way to a burst of creates, and can then take minutes.
             "--service-account-issuer=https://kubernetes.default.svc",
             f"--service-account-key-file={signer.cert}",
             f"--service-account-signing-key-file={signer.key}",
