@@ -9,7 +9,6 @@ compared with the prediction.
 A report never uses a survey that is about another budget, such as the one before a raise. It makes a new one instead.
 """
 
-import gc
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Final
@@ -23,6 +22,7 @@ from apis.meta.storage.record import Record
 from apis.meta.storage.transaction import Unavailable
 from quotaapi.apiserver.pacing import pause
 from quotaapi.kube.controller_loop import FIRST_RETRY_SECONDS, ControllerLoop
+from quotaapi.quotaserver.garbage import collecting_rarely
 from quotaapi.quotaserver.prediction.future import (
     Deletion,
     RunningBudget,
@@ -96,13 +96,8 @@ async def make_survey(sources: PredictionSources, now: datetime) -> None:
     """Replaces the fields of `sources.survey`. The caller holds its lock. Raises Unavailable."""
     if not sources.reader.synced:
         raise Unavailable("the watch cache has not been loaded")
-    # A survey's objects have no cycles, but there are so many that they would set off the garbage collector. With
-    # 10,000 Shoots, that held up writes for 30 ms in each survey, and for 250 ms in every tenth or so.
-    gc.disable()
-    try:
+    with collecting_rarely():
         await _predict_all(sources, now)
-    finally:
-        gc.enable()
 
 
 async def _predict_all(sources: PredictionSources, now: datetime) -> None:

@@ -14,6 +14,7 @@ from apis.garden.storage_keys import object_key, resource_prefix
 from apis.garden.v1beta1.reports.usagereport import EndReason
 from apis.meta.storage.transaction import Unavailable
 from apis.meta.types.times import parse_rfc3339
+from quotaapi.quotaserver.garbage import collecting_rarely
 from quotaapi.quotaserver.prediction import survey
 from tests.helpers.in_process.trial import PROJECT, Trial, a_trial
 from tests.helpers.objects.builders import a_binding, a_priced_profile, a_quota, a_request, a_shoot
@@ -95,18 +96,21 @@ async def test_a_survey_is_not_used_after_the_clock_has_jumped(trial: Trial) -> 
     assert await hours_left(trial) == 99 + 24
 
 
-async def test_a_survey_that_is_cancelled_leaves_the_garbage_collector_on(trial: Trial) -> None:
+async def test_a_survey_that_is_cancelled_restores_the_garbage_collector(trial: Trial) -> None:
     sources = trial.world.registry.sources
     await trial.dates()
     (total,) = (record for record in sources.cached(resource_prefix("quotas")) if record.key.endswith("/total"))
+    usual = gc.get_threshold()
     surveying = asyncio.ensure_future(survey.survey_unless_known(sources, total, trial.world.now))
     await asyncio.sleep(0)
-    assert not gc.isenabled()
+    assert gc.get_threshold() > usual
 
-    surveying.cancel()
-    await asyncio.wait([surveying])
+    with collecting_rarely():  # A report begins later, and ends later.
+        surveying.cancel()
+        await asyncio.wait([surveying])
+        assert gc.get_threshold() > usual
 
-    assert gc.isenabled()
+    assert gc.get_threshold() == usual
 
 
 async def test_a_raise_counts_at_once(trial: Trial) -> None:
