@@ -157,7 +157,7 @@ def is_left_behind(usage: Record, quota: QuotaView | None) -> bool:
 
     `quota` is the quota that now exists under the same name, or None.
     """
-    uid = usage.object()["spec"].get("quotaUID")
+    uid = usage.object()["spec"].get("quotaUID") if b'"quotaUID"' in usage.body else None
     return uid is not None and (quota is None or quota.uid != uid)
 
 

@@ -73,6 +73,7 @@ class Ends:
     def __init__(self, sources: PredictionSources, now: datetime) -> None:
         self._predictor = _Predictor(sources, now)
         self._reader = self._predictor.reader
+        self._surveyed = sources.survey.namespaces
         self._namespaces: set[str] = set()
         self._predicted: dict[str, RunningShoot] = {}
 
@@ -83,14 +84,19 @@ class Ends:
     async def of(self, record: Record) -> End | None:
         """Returns the end of a Shoot or a claim, or None if it has none."""
         if record.key not in self._predicted:
-            _, namespace, _ = split_object_key(record.key)
-            binding_key = self._reader.stored(record).binding_key
-            if namespace not in self._namespaces and binding_key and self._reader.predicted_quotas(binding_key):
+            plural, namespace, _ = split_object_key(record.key)
+            if plural == SHOOT.plural and namespace not in self._namespaces and self._has_prediction(record, namespace):
                 self._namespaces.add(namespace)
                 self._predicted |= {shoot.key: shoot for shoot in await self.shoots(namespace)}
         # The namespace isn't read at the same moment as the record, so it may lack this Shoot.
         shoot = self._predicted.get(record.key)
         return shoot.end if shoot else self._reader.stored_end(self._reader.stored(record))
+
+    def _has_prediction(self, shoot: Record, namespace: str) -> bool:
+        # Asking the survey is quicker. If it is wrong, the prediction just gives the stored ends.
+        return namespace in self._surveyed or bool(
+            self._reader.predicted_quotas(self._reader.stored(shoot).binding_key)
+        )
 
     async def shoots(self, namespace: str) -> Sequence[RunningShoot]:
         """Returns a namespace's Shoots, each with its end and its rate. The caller must not modify them."""

@@ -1,5 +1,6 @@
 """The detail views for a quota and for a namespace."""
 
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import cast
 
@@ -27,6 +28,7 @@ from quotaapi.console.readers.object_reader import ChargedObjects
 from quotaapi.console.readers.refusals import RefusalQuery
 from quotaapi.console.readers.usage_reports import UsageQuery
 from quotaapi.console.text.display import missing_quotas
+from quotaapi.console.text.names import full_name
 from quotaapi.console.web.models.columns import charged_columns, first_order, largest_by
 from quotaapi.console.web.models.detail_columns import namespace_columns
 from quotaapi.console.web.models.object_columns import BINDING_COLUMNS
@@ -84,6 +86,7 @@ async def quota_detail(visit: Visit) -> Screen:
         bindings=None
         if bindings is None
         else table("bindings", BINDING_COLUMNS, bindings, visit.query, order="namespace"),
+        binding_names=Counter(map(full_name, bindings or ())),
         grants=active_grants(requests or ()),
         requests=None if requests is None else listings.table_of_requests(visit, requests),
         requestable=await listings.requestable_quotas(visit),
