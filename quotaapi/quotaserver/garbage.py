@@ -1,7 +1,7 @@
 """Keeps large computations from setting off Python's garbage collector.
 
-Their objects have no cycles, but there are very many. With 10,000 Shoots, collections took a tenth of a report's time,
-and some held up writes for 250 ms. The collector isn't turned off, because other requests can leave cycles meanwhile.
+Their objects have no cycles, but there are so many that collections would take a tenth of the time, and hold up writes.
+The collector isn't turned off, because other requests can leave cycles meanwhile.
 """
 
 import gc
@@ -12,7 +12,7 @@ from typing import Final
 _MAX_NEW_OBJECTS: Final = 300_000
 
 _usual_thresholds: Final[list[int]] = []
-"""What each running block has found. They can end in any order, but the last one restores the first entry."""
+"""The threshold from before each running block. In whichever order they end, the last restores the original one."""
 
 
 @contextmanager

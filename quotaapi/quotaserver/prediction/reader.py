@@ -39,7 +39,7 @@ class PredictionReader:
     """Reads for one report or one survey. It looks at each binding and each quota only once.
 
     `object_count` is the number of bindings, Shoots, claims inside them and metrics of budgets that it has read.
-    `inputs` has what it has read for each namespace. A new Shoot or a claim isn't there, but changes the ledgers.
+    `inputs` has what it has read for each namespace. It needn't list new Shoots or claims, which change the ledgers.
     Whether a stored deadline still counts only depends on those ledgers, and on its quota's terms.
     """
 

@@ -2,9 +2,8 @@
 
 When a total runs out depends on the Shoots of all its projects. Reading those for one project's report was tried, and
 took 152 ms instead of 4 ms at 1,000 Shoots. So a report takes the totals' deadlines from the last survey. It only
-predicts the budgets of those of its namespaces for which the survey is outdated, and could give another result. The
-alerts take all their dates from the survey, also the stored ones, so that no date is announced before it has been
-compared with the prediction.
+predicts a namespace's own budgets if the survey is outdated for that namespace. The alerts take all their dates from
+the survey, also the stored ones, so that no date is announced before it has been compared with the prediction.
 
 A report never uses a survey that is about another budget, such as the one before a raise. It makes a new one instead.
 """
